@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// unknownQuestion is what a server says that is older than the question.
+// unknownQuestion is the error prefix returned by a server that predates a kind of question.
 const unknownQuestion = "it does not know the question "
 
 // answer replies to one question. Only askWithout waits for other nodes.
@@ -19,11 +19,11 @@ func (h *Host) answer(q question) answer {
 		a.Err = "it is only starting"
 		return a
 	}
-	if h.cfg.Removed(q.From) && q.Kind != askIsRemoved && q.Kind != askReplaces { // so that it learns of its removal
+	if h.cfg.Removed(q.From) && q.Kind != askIsRemoved && q.Kind != askReplaces { // so that the caller can detect its removal
 		a.Err = fmt.Sprintf("the node %s was removed from the mesh", q.From)
 		return a
 	}
-	if err := h.foreign(q); err != "" {
+	if err := h.refuseForeign(q); err != "" {
 		a.Err = err
 		return a
 	}
@@ -40,7 +40,7 @@ func (h *Host) answer(q question) answer {
 	case askAdopt:
 		h.adopt(q, &a)
 	case askRemoved:
-		h.removed(q, &a)
+		h.handleRemoved(q, &a)
 	case askReplaces:
 		a.Yes = slices.Contains(h.cfg.Dir.current().Replaces, q.Cluster)
 	case askIsRemoved:
@@ -59,10 +59,11 @@ func (h *Host) answer(q question) answer {
 	return a
 }
 
-// canDoWithout proves, on the leader, that the cluster holds everything that was ever committed without one of its nodes,
-// which is damaged and asks for this (DESIGN.md 11). The proof is an entry that is committed after the question: a majority of
-// the voters has stored it and all entries before it, and the damaged node runs no Raft that could be among them. If another
-// process runs as that node, its data directory is a copy, and it proves nothing.
+// canDoWithout proves, on the leader, that the cluster holds every committed entry without the
+// damaged node old, which requests the proof (DESIGN.md 11). The proof is an entry committed after
+// the request: a majority of the voters has stored it and all earlier entries, and the damaged node
+// cannot be among them because it is not running Raft. If another process is running as that node,
+// its data directory is a copy and the proof is invalid.
 func (h *Host) canDoWithout(old string) (yes bool, why string) {
 	if h.cfg.Removed(old) {
 		return false, "the cluster has removed the node " + old
@@ -81,20 +82,22 @@ func (h *Host) canDoWithout(old string) (yes bool, why string) {
 	return true, ""
 }
 
-// foreign refuses members of another cluster. One that counts this node's id among its servers proves that one of the
-// two is wrong about where this node belongs, and it stops before it does harm. Only a leader asks for
-// terms, and only of the servers in its configuration. The question alone stops nothing: see reachForeign.
-func (h *Host) foreign(q question) string {
+// refuseForeign refuses members of another cluster. If such a member lists this node's ID among its
+// servers, one of the two is wrong about which cluster this node belongs to, and this node halts
+// before it does harm. Only a leader sends askTerm, and only to the servers in its configuration.
+// The question alone does not halt the node: see verifyForeign.
+func (h *Host) refuseForeign(q question) string {
 	mine := h.ClusterID()
 	if mine == "" || q.Cluster == "" || q.Cluster == mine || q.Kind != askTerm {
 		return ""
 	}
-	h.inquire(func() { h.reachForeign(mine, q) })
+	h.inquire(func() { h.verifyForeign(mine, q) })
 	return fmt.Sprintf("it belongs to the cluster %s, not to %s", mine, q.Cluster)
 }
 
-// reachForeign stops this node if the caller is at its known address and says itself that it belongs to the other cluster.
-func (h *Host) reachForeign(mine string, q question) {
+// verifyForeign halts this node if the caller is reachable at its known address and confirms that
+// it belongs to the other cluster.
+func (h *Host) verifyForeign(mine string, q question) {
 	a, err := h.askOnce(q.From, question{Kind: askStatus, Cluster: mine})
 	if err != nil || a.Cluster != q.Cluster {
 		h.cfg.Logger.Warn("refused a question in the name of a node of another cluster, which does not confirm it", "node", q.From, "cluster", q.Cluster, "error", err)
@@ -103,7 +106,8 @@ func (h *Host) reachForeign(mine string, q question) {
 	h.halt(fmt.Errorf("this node belongs to the cluster %s, but the node %s of the cluster %s calls it by its id; check --join and the data directory %s", mine, q.From, q.Cluster, h.cfg.Dir.Path()))
 }
 
-// inquire asks other nodes about a question that has reached this one. One inquiry at a time is enough, because questions are repeated.
+// inquire runs ask in the background to verify an incoming question with other nodes. One inquiry
+// at a time is enough, because questions are repeated.
 func (h *Host) inquire(ask func()) {
 	if !h.inquiring.CompareAndSwap(false, true) {
 		return
@@ -114,7 +118,8 @@ func (h *Host) inquire(ask func()) {
 	})
 }
 
-// adopt makes this node a member of the asker's cluster for good: it will hold state from the next moment on.
+// adopt makes this node a permanent member of the caller's cluster, whose state it is about to
+// receive.
 func (h *Host) adopt(q question, a *answer) {
 	h.creating.Lock()
 	defer h.creating.Unlock()
@@ -143,8 +148,9 @@ func (h *Host) adopt(q question, a *answer) {
 	a.Yes, a.Cluster = true, q.Cluster
 }
 
-// removed answers the leader of this node's cluster, which says again and again that the cluster has removed this node.
-func (h *Host) removed(q question, a *answer) {
+// handleRemoved answers the leader of this node's cluster, which repeatedly reports that the
+// cluster has removed this node.
+func (h *Host) handleRemoved(q question, a *answer) {
 	if q.Cluster == "" || q.Cluster != h.ClusterID() {
 		a.Err = "only its own cluster can say that"
 		return
@@ -153,8 +159,9 @@ func (h *Host) removed(q question, a *answer) {
 	h.inquire(h.confirmRemoval)
 }
 
-// confirmRemoval gives this node's id up if the replicated state says so: its own, or that of a majority of the other voters
-// that it knows. So the only voter of a cluster can never be removed.
+// confirmRemoval retires this node's ID if the removal is recorded in its own replicated state, or
+// in that of a majority of the other known voters. The only voter of a cluster can therefore never
+// be removed.
 func (h *Host) confirmRemoval() {
 	others := slices.DeleteFunc(h.voterIDs(), func(id string) bool { return id == h.id })
 	confirmed := 0
@@ -172,7 +179,7 @@ func (h *Host) confirmRemoval() {
 	}
 }
 
-// Leave ends this node for good, because its cluster has removed it.
+// Leave permanently stops this node after its cluster has removed it.
 func (h *Host) Leave() error {
 	if err := h.cfg.Dir.update(func(l *lineage) { l.Removed = true }); err != nil {
 		return err

@@ -41,7 +41,8 @@ func TestRemovedNodeLearnsIt(t *testing.T) {
 	})
 }
 
-// What one message cannot do, even when it comes from a holder of the secret: end the only node, or spoil its term.
+// What one message cannot do, even when it comes from a holder of the secret: end the only node, or
+// spoil its term.
 func TestForgedMessagesToALoneNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

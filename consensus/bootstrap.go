@@ -7,15 +7,17 @@ import (
 	"time"
 )
 
-// Several nodes without state create one cluster (DESIGN.md 7). Each is started with the same BootstrapExpect, N. The node with the
-// lowest id, the owner, asks the others to promise that they help to create its cluster. Each node promises once, and writes that down
-// before it answers. With all N-1 promises the owner creates the cluster alone and adds the others in the ordinary way. Two owners
-// would need two sets of N promises that share no node.
+// This file lets several nodes without state bootstrap one cluster (DESIGN.md 7). Each is started
+// with the same BootstrapExpect, N. The node with the lowest ID, the owner, asks the others to
+// promise to help create its cluster. Each node promises once, and persists the promise before it
+// answers. With all N-1 promises, the owner creates the cluster alone and adds the others in the
+// usual way. Two owners would need two disjoint sets of N promises.
 //
-// Nodes that see each other late may have made promises to different owners. An owner that has not begun then gives its cluster up for
-// good when a lower id asks, and writes that down. The nodes that made promises to it ask the owner itself, and are free again.
+// Nodes that discover each other late may have made promises to different owners. An owner that has
+// not begun to create its cluster then abandons it permanently when a lower ID asks, and persists
+// that. The nodes that made promises to it query it directly, and are released.
 
-// giveUp ends the intention to create a cluster of one's own, for good.
+// giveUp permanently abandons this node's intent to create its own cluster.
 func (l *lineage) giveUp(self string) {
 	if l.Promise.Owner == self {
 		l.GivenUp = append(l.GivenUp, l.Promise.ClusterID)
@@ -23,7 +25,7 @@ func (l *lineage) giveUp(self string) {
 	}
 }
 
-// promise answers whether this node helps q.From to create q.Cluster.
+// promise answers whether this node will help q.From create q.Cluster.
 func (h *Host) promise(q question, a *answer) {
 	h.creating.Lock()
 	defer h.creating.Unlock()
@@ -51,7 +53,7 @@ func (h *Host) promise(q question, a *answer) {
 	}
 }
 
-// createTogether runs until a cluster exists.
+// createTogether runs the bootstrap protocol until a cluster exists.
 func (h *Host) createTogether() {
 	ticker := time.NewTicker(h.cfg.scaled(tick))
 	defer ticker.Stop()
@@ -66,7 +68,7 @@ func (h *Host) createTogether() {
 			return
 		}
 		if p := h.cfg.Dir.current().Promise; p.Owner != "" && p.Owner != h.id {
-			h.freeFrom(p)
+			h.releasePromise(p)
 			continue
 		}
 		if h.SeesState() {
@@ -80,7 +82,7 @@ func (h *Host) createTogether() {
 	}
 }
 
-// waiting returns the live nodes that expect to create a cluster of this size, by id.
+// waiting returns the sorted IDs of the live nodes that have the same BootstrapExpect as this one.
 func (h *Host) waiting() []string {
 	var ids []string
 	for _, m := range h.cfg.Members() {
@@ -98,8 +100,8 @@ func (h *Host) askOnce(id string, q question) (answer, error) {
 	return h.ask(ctx, id, q)
 }
 
-// freeFrom takes a promise back whose owner has given its cluster up.
-func (h *Host) freeFrom(p promise) {
+// releasePromise withdraws the promise p if its owner has abandoned the cluster.
+func (h *Host) releasePromise(p promise) {
 	a, err := h.askOnce(p.Owner, question{Kind: askGivenUp, Cluster: p.ClusterID})
 	if err != nil || !a.Yes {
 		return
@@ -114,10 +116,10 @@ func (h *Host) freeFrom(p promise) {
 	}
 }
 
-// tryCreate collects the promises and creates the cluster with the last one.
+// tryCreate collects promises and creates the cluster if it gets enough of them.
 func (h *Host) tryCreate(others []string) {
 	h.creating.Lock()
-	cluster, err := h.intend()
+	cluster, err := h.recordIntent()
 	h.creating.Unlock()
 	if err != nil {
 		h.cfg.Logger.Warn("no cluster can be created", "error", err)
@@ -143,7 +145,7 @@ func (h *Host) tryCreate(others []string) {
 	h.creating.Lock()
 	defer h.creating.Unlock()
 	if l := h.cfg.Dir.current(); l.Promise != (promise{ClusterID: cluster, Owner: h.id}) || l.Held {
-		return // given up meanwhile
+		return // abandoned in the meantime
 	}
 	if err := h.create(cluster); err != nil {
 		h.cfg.Logger.Error("the cluster was not created", "error", err)

@@ -21,8 +21,8 @@ func (c *testCluster) clusters() map[string]int {
 	return out
 }
 
-// Nodes that start at different times, see each other late and crash in between never create two clusters, and when all
-// is well again they are one.
+// Nodes that start at different times, see each other late and crash in between never create two
+// clusters, and when all is well again they are one.
 func TestExpectNeverMakesTwoClusters(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(20) {
@@ -128,7 +128,7 @@ func TestCreationIsResumed(t *testing.T) {
 					if err := n.host.Bootstrap(); err != nil {
 						t.Fatal(err)
 					}
-				} else if _, err := n.host.intend(); err != nil {
+				} else if _, err := n.host.recordIntent(); err != nil {
 					t.Fatal(err)
 				}
 				n.kill()
@@ -221,7 +221,7 @@ func TestSwappedAddressesHarmNothing(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		for _, n := range []*testNode{l, others[0]} {
-			if n.host.knows("x") {
+			if n.host.isKnownPeer("x") {
 				t.Fatal("a call of an unknown node is taken")
 			}
 		}
@@ -231,8 +231,9 @@ func TestSwappedAddressesHarmNothing(t *testing.T) {
 	})
 }
 
-// Two candidates that do not see each other collect a promise each. Neither creates a cluster; when they see each other
-// the lower one does, with the help of those who had promised to the higher one.
+// Two candidates that do not see each other collect a promise each. Neither creates a cluster; when
+// they see each other the lower one does, with the help of those who had promised to the higher
+// one.
 func TestRivalCandidatesBecomeOneCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

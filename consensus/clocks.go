@@ -7,17 +7,20 @@ import (
 	"time"
 )
 
-// lateClocks is how much longer than for a majority VotersTime waits for the other voters.
-const lateClocks = 20 * time.Millisecond
+// lateClockTimeout is how long VotersTime waits for the remaining voters once a majority has
+// answered.
+const lateClockTimeout = 20 * time.Millisecond
 
-// Clocks is what the wall clocks of the voters say. If all answer, both times are the median. A single clock that is ahead cannot move Reached
-// forward, and one that is behind cannot move NotPassed back, whoever answers.
+// Clocks summarizes the wall clocks of the voters. If all answer, both times are the median.
+// Regardless of which voters answer, a single fast clock cannot move Reached forward, and a single
+// slow clock cannot move NotPassed back.
 type Clocks struct {
 	Reached   time.Time // the latest time that a majority of all voters has reached
 	NotPassed time.Time // the earliest time that a majority has not passed
 }
 
-// VotersTime asks the voters for their wall clocks. ErrNoQuorum means that fewer than a majority answered.
+// VotersTime reads the wall clocks of the voters. It returns ErrNoQuorum if fewer than a majority
+// answer.
 func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	voters := h.voterIDs()
 	q := question{Kind: askStatus, Cluster: h.ClusterID()}
@@ -25,7 +28,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	began := time.Now() // all readings are converted to this moment by the monotonic clock
+	began := time.Now() // readings are adjusted to this instant using the monotonic clock
 	answers := make(chan time.Time, len(voters))
 	for _, id := range voters {
 		wg.Go(func() {
@@ -53,7 +56,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 			return clocksOf(clocks, need, time.Since(began)), nil
 		}
 		if len(clocks) == need && late == nil {
-			late = time.After(lateClocks)
+			late = time.After(lateClockTimeout)
 		}
 	}
 	if len(clocks) < need {
@@ -62,7 +65,8 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	return clocksOf(clocks, need, time.Since(began)), nil
 }
 
-// clocksOf finds the two times for a majority of so many clocks, which were read a while ago.
+// clocksOf computes Clocks for a majority of size need, and advances the result by ago, the age of
+// the readings.
 func clocksOf(clocks []time.Time, need int, ago time.Duration) Clocks {
 	slices.SortFunc(clocks, time.Time.Compare)
 	return Clocks{Reached: clocks[len(clocks)-need].Add(ago), NotPassed: clocks[need-1].Add(ago)}

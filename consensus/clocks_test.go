@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestAMajorityDecidesTheTime: one wrong clock moves neither time, also while another voter is away.
+// TestAMajorityDecidesTheTime: one wrong clock moves neither time, also while another voter is
+// away.
 func TestAMajorityDecidesTheTime(t *testing.T) {
 	t.Parallel()
 	const need = 2 // of three

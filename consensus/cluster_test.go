@@ -22,7 +22,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-// listMachine is a Machine whose state is the list of its entries. An entry is its base index and a text.
+// listMachine is a Machine whose state is the list of its entries. An entry is its base index and a
+// text.
 type listMachine struct {
 	mu   sync.Mutex
 	list []string
@@ -139,7 +140,8 @@ type testCluster struct {
 	hidden    map[[2]string]bool // gossip of one name does not see the other
 }
 
-// newCluster makes a cluster of n voters named n0, n1, ... and stops all nodes at the end of the test.
+// newCluster makes a cluster of n voters named n0, n1, ... and stops all nodes at the end of the
+// test.
 func newCluster(t *testing.T, n int, options ...func(*testCluster)) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t, net: memnet.New(), voters: 5, newStore: func() logstore.Backend { return raft.NewInmemStore() }, removed: map[string]bool{}, leaving: map[string]bool{}, hidden: map[[2]string]bool{}}
@@ -300,8 +302,9 @@ func (n *testNode) kill() {
 }
 
 func (c *testCluster) stop() {
-	// A change of the configuration that is under way has to end first: Raft may never answer it after its shutdown, which a
-	// host waits for with a limit, while the bubble of a test waits for ever.
+	// A change of the configuration that is under way has to end first: Raft may never answer it
+	// after its shutdown, which a host waits for with a limit, while the bubble of a test waits
+	// forever.
 	time.Sleep(2 * time.Second)
 	for _, n := range c.nodes {
 		n.kill()
@@ -346,7 +349,8 @@ func (c *testCluster) leader() *testNode {
 	return found
 }
 
-// write commits one text as the leader loop does: Barrier, then decide on what is applied, again until it is certain.
+// write commits one text as the leader loop does: Barrier, then decide on what is applied, again
+// until it is certain.
 func (c *testCluster) write(text string) {
 	c.t.Helper()
 	for range 1000 {
@@ -375,7 +379,7 @@ func (c *testCluster) voterCount() int {
 	return k
 }
 
-// level tells whether every node has applied so many entries.
+// level reports whether every node has applied so many entries.
 func (c *testCluster) level(entries int) bool {
 	return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.machine.Index() != uint64(entries) })
 }

@@ -6,21 +6,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// commitNotifier tells followers of each commit at once. Raft by itself would do so with the next entries, or when its
-// CommitTimeout has passed: a short one wakes an idle leader all the time, a long one delays every read through a follower.
+// commitNotifier notifies followers of each commit immediately. Raft alone would do so with the
+// next entries, or after its CommitTimeout: a short timeout constantly wakes an idle leader, and a
+// long one delays every read through a follower.
 type commitNotifier struct {
 	*termGuard
 
 	mu        sync.Mutex // guards the rest
-	commit    uint64     // the newest committed entry that this node knows of
+	commit    uint64     // the highest known commit index
 	followers map[raft.ServerID]*follower
 }
 
-// follower is the last request that a follower accepted, and the newest commit that it knows.
+// follower records the last request that a follower accepted and the latest commit index that it
+// has received.
 type follower struct {
 	target raft.ServerAddress
-	last   raft.AppendEntriesRequest // with the entry accepted last as its previous one, and with the commit that the follower knows
-	busy   bool                      // while it is being told
+	last   raft.AppendEntriesRequest // PrevLog* is the last accepted entry; LeaderCommitIndex is the follower's
+	busy   bool                      // a notification is in flight
 }
 
 var (
@@ -57,7 +59,7 @@ func (t *commitNotifier) AppendEntries(id raft.ServerID, target raft.ServerAddre
 		last.LeaderCommitIndex = max(last.LeaderCommitIndex, f.last.LeaderCommitIndex)
 	}
 	f.target, f.last = target, last
-	t.tell(id, f)
+	t.sendCommit(id, f)
 	return nil
 }
 
@@ -67,14 +69,15 @@ func (t *commitNotifier) committed(index uint64) {
 	defer t.mu.Unlock()
 	t.commit = max(t.commit, index)
 	for id, f := range t.followers {
-		t.tell(id, f)
+		t.sendCommit(id, f)
 	}
 }
 
-// tell sends a follower the newest commit, as far as the follower has the entries from this leader. After a failure it leaves that to
-// Raft's own messages. After the call of a newer leader it sends nothing, because the newer leader may have replaced entries that the
-// follower still has. The caller holds mu.
-func (t *commitNotifier) tell(id raft.ServerID, f *follower) {
+// sendCommit sends a follower the latest commit index, capped at the last entry that the follower
+// has from this leader. After a failure it leaves that to Raft's own messages. After an RPC from a
+// newer leader it sends nothing, because that leader may have replaced entries that the follower
+// still has. The caller must hold mu.
+func (t *commitNotifier) sendCommit(id raft.ServerID, f *follower) {
 	commit := min(t.commit, f.last.PrevLogEntry)
 	if f.busy || commit <= f.last.LeaderCommitIndex || t.led.Load() >= f.last.Term {
 		return
@@ -92,12 +95,12 @@ func (t *commitNotifier) tell(id raft.ServerID, f *follower) {
 			return
 		}
 		if err != nil || !resp.Success {
-			delete(t.followers, id) // it has another leader, or cannot be reached
+			delete(t.followers, id) // it has another leader, or is unreachable
 			return
 		}
 		if f.last.Term == args.Term {
 			f.last.LeaderCommitIndex = max(f.last.LeaderCommitIndex, commit)
 		}
-		t.tell(id, f)
+		t.sendCommit(id, f)
 	}()
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// An idle leader says little to its followers, and they learn of each commit at once, also after a restart.
+// An idle leader says little to its followers, and they learn of each commit at once, also after a
+// restart.
 func TestIdleLeaderSaysLittle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -85,7 +86,8 @@ func TestLedByEnds(t *testing.T) {
 	})
 }
 
-// A node that led, and follows a newer leader now, tells its former followers nothing: their entries may be others.
+// A node that led, and follows a newer leader now, tells its former followers nothing: their
+// entries may be others.
 func TestFormerLeaderTellsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

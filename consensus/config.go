@@ -11,15 +11,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MemberInfo is what gossip tells of a live node.
+// MemberInfo is what gossip reports about a live node.
 type MemberInfo struct {
 	ID              string
-	ClusterID       string // empty while it belongs to none
-	HasState        bool   // it has, or may have, held the state of a cluster
+	ClusterID       string // empty until the node belongs to a cluster
+	HasState        bool   // the node has, or may have, held cluster state
 	BootstrapExpect int
 }
 
-// Config is what a Host needs. Fields without a default are required.
+// Config configures a Host. Fields without a default are required.
 type Config struct {
 	Dir     *Dir
 	Machine Machine
@@ -27,48 +27,54 @@ type Config struct {
 	Network transport.Network
 	Logger  hclog.Logger
 
-	// Lookup says where the peer port of a node is now. It is asked at each dial and must not block.
+	// Lookup returns the current address of a node's peer port. It is called on each dial and must
+	// not block.
 	Lookup func(id string) (addr string, ok bool)
-	// Members returns the nodes that gossip sees alive, this one included. It must not block.
+	// Members returns the nodes that gossip reports as alive, including this one. It must not
+	// block.
 	Members func() []MemberInfo
-	// Removed tells whether the cluster has removed this id for good. It reads the replicated state of this node.
-	Removed func(id string) bool
-	// Leaving tells whether a person has asked for the removal of this id: its server is replaced at once, healthy or not. It reads the
-	// replicated state of this node.
-	Leaving func(id string) bool
-	// SameNode tells whether two ids belong to nodes of one name, so that one may be the replacement of the other. It reads the
+	// Removed reports whether the cluster has permanently removed the ID. It reads this node's
 	// replicated state.
+	Removed func(id string) bool
+	// Leaving reports whether an operator has requested the removal of the ID, in which case its
+	// server is replaced immediately, healthy or not. It reads this node's replicated state.
+	Leaving func(id string) bool
+	// SameNode reports whether two IDs belong to nodes with the same name, so that one may replace
+	// the other. It reads the replicated state.
 	SameNode func(old, by string) bool
-	// ReplaceID is called on the leader after a damaged node has come back as by: its old id has to be removed. The call is
-	// repeated until Removed reports that. It must not block.
+	// ReplaceID is called on the leader after a damaged node has rejoined with the ID by, to have
+	// its old ID removed. The call is repeated until Removed reports the removal. It must not
+	// block.
 	ReplaceID func(old, by string)
-	// Voters is how many voters there should be; an even number counts as the odd one below it.
+	// Voters returns the desired number of voters. An even number is rounded down to an odd one.
 	Voters func() int
 	// Joined is called before the only voter proposes a second one; see Host.Alone. May be nil.
 	Joined func()
-	// Fatal is called once, on a goroutine of its own, when this node must not go on: a HaltError, a DamageError, or a
-	// sentence on membership. The process should Stop the host and exit, or after a DamageError try Quarantine.
+	// Fatal is called once, on its own goroutine, when this node must not continue: with a
+	// HaltError, a DamageError, or an error about membership. The process should Stop the host and
+	// exit or, after a DamageError, try Quarantine.
 	Fatal func(error)
 
-	BootstrapExpect  int           // create a cluster together with that many others without state; below 2: never
-	Multiplier       float64       // of all Raft timing, for slow disks and machines; default 1
-	SnapshotBytes    int64         // of entries between snapshots, at least; default 2 MiB
-	SnapshotInterval time.Duration // how often that is looked at; default 1 s
-	TrailingLogs     uint64        // entries kept behind a snapshot; default 10240
-	StableFor        time.Duration // healthy for so long before a replica may vote; default 10 s
-	ReplaceAfter     time.Duration // silent for so long before a voter is replaced; default 60 s
+	BootstrapExpect  int           // how many nodes without state bootstrap a cluster together; below 2: never
+	Multiplier       float64       // scales all Raft timing, for slow disks and machines; default 1
+	SnapshotBytes    int64         // minimum size of the entries between snapshots; default 2 MiB
+	SnapshotInterval time.Duration // how often SnapshotBytes is checked; default 1 s
+	TrailingLogs     uint64        // entries kept after taking a snapshot; default 10240
+	StableFor        time.Duration // how long a replica must be healthy before it may vote; default 10 s
+	ReplaceAfter     time.Duration // how long a voter may be silent before it is replaced; default 60 s
 
 	Clock     func() time.Time   // the wall clock of this node; default time.Now
-	Store     logstore.Backend   // instead of the log on the disk of Dir
-	Snapshots raft.SnapshotStore // instead of the snapshots on the disk of Dir
+	Store     logstore.Backend   // overrides the on-disk log in Dir
+	Snapshots raft.SnapshotStore // overrides the on-disk snapshots in Dir
 }
 
-// tick is the base of Raft's timing: heartbeat, election and lease are all one multiple of it, because a lease that is
-// shorter than the heartbeat timeout flaps under pauses.
+// tick is the base unit of Raft's timing. The heartbeat, election and lease timeouts are all the
+// same multiple of it, because a lease shorter than the heartbeat timeout flaps under pauses.
 const tick = 300 * time.Millisecond
 
-// leadingTick is Raft's heartbeat timeout on the leader. It sends a heartbeat after a tenth to a fifth of it, so after 45 to 90 ms, and
-// followers go on waiting for one tick. So the leader may stop for 200 ms without losing the lead.
+// leadingTick is Raft's heartbeat timeout on the leader. The leader sends a heartbeat after a tenth
+// to a fifth of it, that is after 45 to 90 ms, while followers still wait for one tick. The leader
+// can therefore pause for 200 ms without losing leadership.
 const leadingTick = tick * 3 / 2
 
 func (c *Config) complete() error {
@@ -99,10 +105,11 @@ func setDefault[T comparable](v *T, def T) {
 	}
 }
 
-// loneStep is what the heartbeat timeout can be shortened by while Raft runs: see Host.leadAlone.
+// loneStep is the amount by which the heartbeat timeout can be shortened while Raft is running: see
+// Host.leadAlone.
 const loneStep = time.Millisecond
 
-// scaled is d on this machine.
+// scaled returns d multiplied by c.Multiplier.
 func (c *Config) scaled(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * c.Multiplier)
 }

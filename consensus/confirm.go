@@ -12,16 +12,17 @@ type Confirmation struct {
 	Term uint64 // this node led in Term after ConfirmTerm was called
 }
 
-// confirmer asks a majority of the voters whether a term is still theirs (DESIGN.md 4). One round is under way at a time;
-// callers that arrive meanwhile share the next one, so every yes that counts for a caller was given after it called:
-// a voter that says "my term is T" after the call has not yet voted for a later leader, and no later leader is elected
-// without one of that majority.
+// confirmer verifies with a majority of the voters that a term is still current (DESIGN.md 4). One
+// round is in progress at a time. Callers that arrive meanwhile share the next round, so every
+// confirmation that counts for a caller was given after its call. A voter that reports term T after
+// the call has not yet voted for a later leader, and no later leader can be elected without a
+// member of that majority.
 type confirmer struct {
 	self    string
 	leading func() (term uint64, ok bool)
 	voters  func() []string
 	ask     func(ctx context.Context, id string, term uint64) (answer, error)
-	timeout time.Duration // of one round
+	timeout time.Duration // per round
 
 	wake chan struct{} // capacity 1
 	wg   sync.WaitGroup
@@ -36,7 +37,7 @@ type confirmed struct {
 	err error
 }
 
-// start runs rounds until ctx ends.
+// start runs rounds in the background until ctx is done.
 func (c *confirmer) start(ctx context.Context) {
 	c.wg.Add(1)
 	go func() {
@@ -70,7 +71,8 @@ func (c *confirmer) answer(r confirmed) {
 	}
 }
 
-// serve takes the callers first and asks then: this order is the whole rule.
+// serve runs one round for the waiting callers. Correctness depends on taking the callers before
+// querying the voters.
 func (c *confirmer) serve(ctx context.Context) {
 	callers := c.take()
 	if len(callers) == 0 {

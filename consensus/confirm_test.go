@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A caller that arrives while a round is under way must not be served by that round: its answers may be older than the
-// call. Here the first round asks in term 1 and ends after the voters have moved on.
+// A caller that arrives while a round is under way must not be served by that round: its answers
+// may be older than the call. Here the first round asks in term 1 and ends after the voters have
+// moved on.
 func TestCallersDuringARoundShareTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -100,8 +101,8 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 }
 
 // A leader that was frozen wakes with the replies of its followers in its buffers, although
-// they follow another leader by now. hashicorp/raft counts such a reply for a VerifyLeader that was called after it was
-// sent; ConfirmTerm must not.
+// they follow another leader by now. hashicorp/raft counts such a reply for a VerifyLeader that was
+// called after it was sent; ConfirmTerm must not.
 func TestBufferedRepliesConfirmNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// HasState tells whether this node has, or may have, held the state of a cluster.
+// HasState reports whether this node has, or may have, held the state of a cluster.
 func (h *Host) HasState() bool {
 	if h.cfg.Dir.Held() {
 		return true
@@ -16,7 +16,7 @@ func (h *Host) HasState() bool {
 	return ok && r.LastIndex() > 0
 }
 
-// ClusterID is the cluster this node belongs to; empty while it belongs to none.
+// ClusterID returns the ID of this node's cluster, or "" if it belongs to none.
 func (h *Host) ClusterID() string {
 	if l := h.cfg.Dir.current(); l.Held {
 		return l.ClusterID
@@ -24,8 +24,9 @@ func (h *Host) ClusterID() string {
 	return ""
 }
 
-// Bootstrap creates a cluster with this node as its only voter. Whether it may is the caller's decision, except that a
-// node that ever held the state of a cluster, or promised to help another node, never does. It runs after Start.
+// Bootstrap creates a cluster with this node as its only voter. The caller decides whether that is
+// appropriate, but Bootstrap refuses if the node has ever held cluster state or has promised to
+// help another node. It must be called after Start.
 func (h *Host) Bootstrap() error {
 	if _, ok := h.running(); !ok {
 		return fmt.Errorf("create a cluster: %w", ErrStopped)
@@ -35,16 +36,16 @@ func (h *Host) Bootstrap() error {
 	if h.HasState() {
 		return fmt.Errorf("%w: this data directory belongs to the cluster %s; start with --join to return to it", ErrHeldState, h.cfg.Dir.Identity().ClusterID)
 	}
-	id, err := h.intend()
+	id, err := h.recordIntent()
 	if err != nil {
 		return err
 	}
 	return h.create(id)
 }
 
-// intend makes the creation of a cluster of this node's own durable before anything of it exists, and returns its id.
-// The same intention is taken up again after a crash.
-func (h *Host) intend() (string, error) {
+// recordIntent persists this node's intent to create a cluster before any part of the cluster
+// exists, and returns the cluster's ID. After a crash it resumes the same intent.
+func (h *Host) recordIntent() (string, error) {
 	l := h.cfg.Dir.current()
 	if l.Promise.ClusterID != "" && l.Promise.Owner != h.id {
 		return "", fmt.Errorf("this node promised the node %s to help create its cluster and creates none itself; start that node, or start this one with an empty data directory", l.Promise.Owner)
@@ -57,13 +58,13 @@ func (h *Host) intend() (string, error) {
 	return id, err
 }
 
-// create bootstraps Raft. From the first write on this node counts as one that held state, unless it crashes before the
-// log exists: then Creating lets it begin again.
+// create bootstraps Raft. From the first write on, this node counts as having held state, unless it
+// crashes before the log exists, in which case Creating lets it start over.
 func (h *Host) create(cluster string) error {
 	if err := h.cfg.Dir.update(func(l *lineage) { l.ClusterID, l.Creating = cluster, true }); err != nil {
 		return err
 	}
-	err := h.await(h.ctx, func() error { // Raft never answers if the disk fails
+	err := h.await(h.ctx, func() error { // Raft never responds if the disk fails
 		return h.raft.BootstrapCluster(h.onlySelf()).Error()
 	})
 	if err != nil {
@@ -75,8 +76,8 @@ func (h *Host) create(cluster string) error {
 	return h.leadAlone()
 }
 
-// leadAlone lets the only voter of a cluster lead without waiting for the heartbeats of a leader that cannot exist. Raft checks the
-// heartbeat timeout at once when it is shortened.
+// leadAlone lets the only voter of a cluster lead without waiting for the heartbeats of a leader
+// that cannot exist. Raft checks the heartbeat timeout at once when it is shortened.
 func (h *Host) leadAlone() error {
 	servers := h.raft.GetConfiguration().Configuration().Servers
 	voters := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
@@ -91,13 +92,14 @@ func (h *Host) leadAlone() error {
 	return nil
 }
 
-// onlySelf is the configuration in which a cluster begins.
+// onlySelf returns the initial configuration of a cluster, which contains only this node.
 func (h *Host) onlySelf() raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(h.id), Address: raft.ServerAddress(h.id)}}}
 }
 
-// resumeCreation finishes a creation that a crash interrupted after the log had begun. Raft writes a term first and then the first
-// entry. A log with a term alone would never get that entry, because Raft does not take it for a new one.
+// resumeCreation completes a bootstrap that a crash interrupted after the first write to the log.
+// Raft writes a term and then the first entry. A log with only a term would never get that entry,
+// because Raft does not treat it as new.
 func (h *Host) resumeCreation() error {
 	if !h.cfg.Dir.current().Creating {
 		return nil

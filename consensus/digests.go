@@ -8,20 +8,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 )
 
-// compareEvery is how often a node compares its state with that of the voters.
-const compareEvery = 2 * time.Second
+// digestCheckInterval is how often a node compares its state with that of the voters.
+const digestCheckInterval = 2 * time.Second
 
-// verdict is what a node concludes from the digests that the voters have at one index.
+// verdict is the result of comparing a node's digest with the voters' digests at one index.
 type verdict int
 
 const (
-	levelState   verdict = iota // no voter is known to differ, or the majority agrees with this node
-	wrongState                  // a majority agrees on another digest
-	dividedState                // some differ, and no majority is known to agree on anything
+	consistentState verdict = iota // no voter is known to differ, or the majority agrees with this node
+	wrongState                     // a majority agrees on another digest
+	dividedState                   // some differ, and no majority is known to agree on anything
 )
 
-// judge compares a digest with those of the voters, as far as they are known. The node itself is among them if it votes.
-func judge(mine uint64, voters int, known []uint64) verdict {
+// judgeDigest compares a node's digest with the known digests of the voters, which include its own
+// if it is a voter.
+func judgeDigest(mine uint64, voters int, known []uint64) verdict {
 	count := map[uint64]int{}
 	for _, d := range known {
 		count[d]++
@@ -37,16 +38,17 @@ func judge(mine uint64, voters int, known []uint64) verdict {
 	if differ && count[mine] < need {
 		return dividedState
 	}
-	return levelState
+	return consistentState
 }
 
-// watchDigests compares this replica with those of the voters for as long as the host runs. If a majority agrees on another
-// state, this one is damaged, and the node leaves as after any damage. If there is no such majority, no node can tell which
-// replica is right: all stay, and the nodes log that they differ.
+// watchDigests compares this replica with those of the voters while the host is running. If a
+// majority agrees on a different state, this replica is damaged, and the node leaves as after any
+// other damage. Without such a majority the correct replica cannot be determined, so all nodes stay
+// and log the divergence.
 func (h *Host) watchDigests() {
-	ticker := time.NewTicker(h.cfg.scaled(compareEvery))
+	ticker := time.NewTicker(h.cfg.scaled(digestCheckInterval))
 	defer ticker.Stop()
-	var index uint64 // one that this node had reached at the last look: the others have, too, by now
+	var index uint64 // this node's index at the previous check, which the others have reached by now
 	for {
 		select {
 		case <-ticker.C:
@@ -71,7 +73,7 @@ func (h *Host) compare(index, mine uint64) {
 			known = append(known, a.Digest)
 		}
 	}
-	switch judge(mine, len(voters), known) {
+	switch judgeDigest(mine, len(voters), known) {
 	case wrongState:
 		h.halt(&logstore.DamageError{File: filepath.Join(h.cfg.Dir.Path(), "raft"),
 			Reason: fmt.Sprintf("the state that this node made of it differs at index %d from that of a majority of the voters", index)})
@@ -79,12 +81,12 @@ func (h *Host) compare(index, mine uint64) {
 		if !h.divided.Swap(true) {
 			h.cfg.Logger.Error("the replicas of the state differ, and no majority agrees on one: save a backup, and report this as a bug", "index", index)
 		}
-	case levelState:
+	case consistentState:
 		if len(known) > len(voters)/2 && h.divided.Swap(false) {
 			h.cfg.Logger.Info("the replicas of the state agree again", "index", index)
 		}
 	}
 }
 
-// Divided tells whether the replicas of the state differ without a majority that agrees on one.
+// Divided reports whether the replicas have diverged and no majority agrees on one state.
 func (h *Host) Divided() bool { return h.divided.Load() }

@@ -21,28 +21,28 @@ func TestJudge(t *testing.T) {
 		known  []uint64
 		want   verdict
 	}{
-		"alone":                             {1, 1, []uint64{1}, levelState},
-		"all agree":                         {1, 3, []uint64{1, 1, 1}, levelState},
-		"nobody answers":                    {1, 3, []uint64{1}, levelState},
-		"another one is wrong":              {1, 3, []uint64{1, 1, 2}, levelState},
+		"alone":                             {1, 1, []uint64{1}, consistentState},
+		"all agree":                         {1, 3, []uint64{1, 1, 1}, consistentState},
+		"nobody answers":                    {1, 3, []uint64{1}, consistentState},
+		"another one is wrong":              {1, 3, []uint64{1, 1, 2}, consistentState},
 		"this one is wrong":                 {2, 3, []uint64{1, 1, 2}, wrongState},
 		"a replica is wrong":                {2, 3, []uint64{1, 1}, wrongState},
 		"a replica and one of three differ": {2, 3, []uint64{1}, dividedState},
 		"all differ":                        {1, 3, []uint64{1, 2, 3}, dividedState},
 		"one of two":                        {1, 2, []uint64{1, 2}, dividedState},
 		"two of three, the third is away":   {1, 3, []uint64{1, 2}, dividedState},
-		"two of five are wrong":             {1, 5, []uint64{1, 1, 1, 2, 3}, levelState},
+		"two of five are wrong":             {1, 5, []uint64{1, 1, 1, 2, 3}, consistentState},
 		"one of these two":                  {3, 5, []uint64{1, 1, 1, 2, 3}, wrongState},
 		"no majority among five":            {1, 5, []uint64{1, 1, 2, 2, 3}, dividedState},
 	} {
-		if got := judge(c.mine, c.voters, c.known); got != c.want {
+		if got := judgeDigest(c.mine, c.voters, c.known); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
 }
 
-// One of three replicas is changed: it alone stops, and names its state as damaged. Then a second one is changed, otherwise:
-// no node stops, and all log that they differ.
+// One of three replicas is changed: it alone stops, and names its state as damaged. Then a second
+// one is changed, otherwise: no node stops, and all log that they differ.
 func TestReplicasThatDiffer(t *testing.T) {
 	t.Parallel()
 	for _, corrupted := range []int{1, 2} {
@@ -75,7 +75,8 @@ func TestReplicasThatDiffer(t *testing.T) {
 	}
 }
 
-// A node whose state was changed in memory comes back as a new replica with the state of the others.
+// A node whose state was changed in memory comes back as a new replica with the state of the
+// others.
 func TestWrongReplicaComesBackClean(t *testing.T) {
 	t.Parallel()
 	damaged := make(chan *logstore.DamageError, 3)

@@ -17,7 +17,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// Identity are the ids of this node. A NodeID belongs to one log: a node that lost its log needs a new one. Boot is new at each start.
+// Identity holds the IDs of this node. A NodeID belongs to one log: a node that has lost its log
+// needs a new one. Boot changes on each start.
 type Identity struct {
 	NodeID    string
 	ClusterID string // empty until the node belongs to a cluster
@@ -37,14 +38,14 @@ type Dir struct {
 	lock *os.File
 	save func(lineage) error // writes the lineage durably
 
-	writing sync.Mutex // held while the lineage is changed
+	writing sync.Mutex // serializes updates of the lineage
 
 	mu      sync.Mutex // guards the rest
 	boot    string
 	lineage lineage
 }
 
-// lineage is what a node must not forget even when its log is lost (DESIGN.md 6 and 7).
+// lineage is the data that a node must keep even if its log is lost (DESIGN.md 6 and 7).
 type lineage struct {
 	ClusterID string   `json:"clusterId,omitempty"`
 	NodeID    string   `json:"nodeId,omitempty"`
@@ -52,16 +53,16 @@ type lineage struct {
 	Held      bool     `json:"held,omitempty"`     // state was, or may have been, held
 	Creating  bool     `json:"creating,omitempty"` // ClusterID is about to be bootstrapped by this node
 	Removed   bool     `json:"removed,omitempty"`  // the cluster has removed NodeID
-	Promise   promise  `json:"promise,omitzero"`   // the one cluster this node helps to create
-	GivenUp   []string `json:"givenUp,omitempty"`  // clusters of its own that it will never create
-	Leaving   string   `json:"leaving,omitempty"`  // the id whose log is about to be moved aside
+	Promise   promise  `json:"promise,omitzero"`   // the one cluster that this node helps to create
+	GivenUp   []string `json:"givenUp,omitempty"`  // its own clusters that it has abandoned and will never create
+	Leaving   string   `json:"leaving,omitempty"`  // the ID whose log is about to be moved aside
 	Replaces  []string `json:"replaces,omitempty"` // clusters that ClusterID is the successor of
-	Replaced  string   `json:"replaced,omitempty"` // where the next start moves raft/ of the cluster before this one: see Offline.Succeed
-	Former    []string `json:"former,omitempty"`   // ids whose log was moved aside as damaged: they never come back
-	Path      string   `json:"path,omitempty"`     // where this directory was when it was last used
+	Replaced  string   `json:"replaced,omitempty"` // where the next start moves the previous cluster's raft/: see Offline.Succeed
+	Former    []string `json:"former,omitempty"`   // IDs whose log was moved aside as damaged; never reused
+	Path      string   `json:"path,omitempty"`     // the path of this directory when it was last used
 
-	Seen  map[string]progress `json:"seen,omitempty"`  // the most that was seen of each server, NodeID included
-	Peers map[string]string   `json:"peers,omitempty"` // where the other servers were
+	Seen  map[string]progress `json:"seen,omitempty"`  // the furthest progress seen of each server, including NodeID
+	Peers map[string]string   `json:"peers,omitempty"` // last known addresses of the other servers
 }
 
 // promise names a cluster that does not exist yet and the only node that may create it.
@@ -70,12 +71,12 @@ type promise struct {
 	Owner     string `json:"owner,omitempty"`
 }
 
-// newID returns a fresh id that sorts by its time of birth.
+// newID returns a new ID that sorts by creation time.
 func newID() string {
 	return ulid.MustNew(ulid.Timestamp(time.Now()), rand.Reader).String()
 }
 
-// laterID returns an id that sorts behind the given one.
+// laterID returns an ID that sorts after id.
 func laterID(id string) string {
 	u, err := ulid.ParseStrict(id)
 	if err != nil || u.Time() >= ulid.MaxTime() {
@@ -84,7 +85,7 @@ func laterID(id string) string {
 	return ulid.MustNew(u.Time()+1, rand.Reader).String()
 }
 
-// OpenDir locks a data directory and loads, or makes, the identity in it.
+// OpenDir locks a data directory and loads or creates the identity in it.
 func OpenDir(path string) (*Dir, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
@@ -108,16 +109,16 @@ func OpenDir(path string) (*Dir, error) {
 	return d, nil
 }
 
-// lockPatience is how long a start waits for the lock: a process that was killed just now, and had much memory, gives it
-// back only when the kernel is done with it.
-const lockPatience = 2 * time.Second
+// lockTimeout is how long startup waits for the lock. A process with a lot of memory that was just
+// killed releases it only when the kernel has finished cleaning up.
+const lockTimeout = 2 * time.Second
 
 func lockDir(path string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(path, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open the lock of the data directory %s: %w", path, err)
 	}
-	for deadline := time.Now().Add(lockPatience); ; time.Sleep(lockPatience / 50) {
+	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(lockTimeout / 50) {
 		err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Now().After(deadline) {
 			break
@@ -137,10 +138,10 @@ func (d *Dir) load() error {
 	l := &d.lineage
 	known := logstore.ReadSealed(filepath.Join(d.path, "lineage"), l)
 	if l.Replaced != "" {
-		if err := takePlace(d.path, filepath.Join(d.path, l.Replaced)); err != nil {
+		if err := installSuccessor(d.path, filepath.Join(d.path, l.Replaced)); err != nil {
 			return err
 		}
-		l.Replaced = "" // or it would be taken for that of a later successor, which was not finished
+		l.Replaced = "" // or it would be applied to a later, unfinished successor
 	}
 	raftDir := filepath.Join(d.path, "raft")
 	_, err := os.Stat(filepath.Join(raftDir, "log.db"))
@@ -166,14 +167,15 @@ func (d *Dir) load() error {
 	}
 	l.settleID(hasLog)
 	if d.boot <= l.Boot {
-		d.boot = laterID(l.Boot) // the clock went back: later boots compare greater all the same
+		d.boot = laterID(l.Boot) // the clock went back, but later boots must still sort higher
 	}
 	l.Boot, l.Path = d.boot, d.path
 	return d.save(*l)
 }
 
-// settleID makes a new id for a new directory, and where an id has ended: the cluster removed it, or its damaged log was moved
-// aside. In every other case the id stays, also without its log: Open then finds the log missing.
+// settleID generates a new node ID if the directory is new or its ID has been retired, either
+// because the cluster removed it or because its damaged log was moved aside. Otherwise the ID is
+// kept, even without its log, which Open then reports as missing.
 func (l *lineage) settleID(hasLog bool) {
 	if left := l.Leaving != "" && !hasLog; left || l.Removed || l.NodeID == "" {
 		if left {
@@ -184,7 +186,7 @@ func (l *lineage) settleID(hasLog bool) {
 	l.Leaving, l.Removed = "", false // a log that is still there will be found damaged again
 }
 
-// checkClone refuses a copy of a directory whose original is still there.
+// checkClone refuses a copy of a data directory whose original still exists.
 func (d *Dir) checkClone() error {
 	if d.lineage.Path == d.path || d.lineage.Path == "" {
 		return nil
@@ -196,7 +198,7 @@ func (d *Dir) checkClone() error {
 	return fmt.Errorf("the data directory %s is a copy of %s: two nodes with one id would lose acknowledged writes; start a new node with an empty --data-dir instead", d.path, d.lineage.Path)
 }
 
-// checkForeign refuses a directory with files of other programs.
+// checkForeign refuses a directory that contains files of other programs.
 func (d *Dir) checkForeign() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
@@ -214,24 +216,24 @@ func (d *Dir) checkForeign() error {
 
 func missing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// Path is where the directory is.
+// Path returns the path of the directory.
 func (d *Dir) Path() string { return d.path }
 
-// Identity returns the present ids of this node.
+// Identity returns the current IDs of this node.
 func (d *Dir) Identity() Identity {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return Identity{NodeID: d.lineage.NodeID, ClusterID: d.lineage.ClusterID, Boot: d.boot}
 }
 
-// Held tells whether this directory has, or may have, held the state of a cluster.
+// Held reports whether this directory has, or may have, held the state of a cluster.
 func (d *Dir) Held() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.lineage.Held
 }
 
-// Former are the ids that this node once had and gave up because their log was damaged.
+// Former returns the previous IDs of this node, which it retired because their log was damaged.
 func (d *Dir) Former() []string { return slices.Clone(d.current().Former) }
 
 // Close releases the lock. It is idempotent.
@@ -244,8 +246,8 @@ func (d *Dir) Close() error {
 	return err
 }
 
-// update changes the lineage and makes the change durable before it returns; on an error nothing has changed. Readers do not
-// wait for the disk. change must replace maps, not write into them.
+// update applies change to the lineage and persists the result before it returns. On error nothing
+// has changed. Readers do not wait for the disk. change must replace maps rather than modify them.
 func (d *Dir) update(change func(*lineage)) error {
 	d.writing.Lock()
 	defer d.writing.Unlock()

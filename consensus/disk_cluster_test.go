@@ -106,7 +106,8 @@ func (c *diskCluster) leader() (found string, n *diskNode) {
 	return found, n
 }
 
-// write commits entries through the present leader, once each. An election under load is no failure.
+// write commits entries through the present leader, once each. An election under load is no
+// failure.
 func (c *diskCluster) write(from, to int) {
 	c.t.Helper()
 	for _, text := range entries(from, to) {
@@ -123,7 +124,8 @@ func tunedDisk(change func(*Config)) func(*diskCluster) {
 	return func(c *diskCluster) { c.tune = change }
 }
 
-// newDiskCluster makes a cluster of so many voters named n0, n1, ... and stops all nodes at the end of the test.
+// newDiskCluster makes a cluster of so many voters named n0, n1, ... and stops all nodes at the end
+// of the test.
 func newDiskCluster(t testing.TB, size int, options ...func(*diskCluster)) *diskCluster {
 	t.Helper()
 	c := &diskCluster{t: t, root: t.TempDir(), nodes: map[string]*diskNode{}, removed: map[string]bool{}}
@@ -147,7 +149,8 @@ func newDiskCluster(t testing.TB, size int, options ...func(*diskCluster)) *disk
 	return c
 }
 
-// Three nodes on real disks: a leader ends without a word, all restart on other ports, nothing is lost.
+// Three nodes on real disks: a leader ends without a word, all restart on other ports, nothing is
+// lost.
 func TestThreeNodesOnDisk(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
@@ -221,7 +224,7 @@ func BenchmarkConfirm(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is the processor time that three idle nodes take.
+// BenchmarkIdle is the CPU time that three idle nodes take.
 func BenchmarkIdle(b *testing.B) {
 	newDiskCluster(b, 3)
 	used := func() time.Duration {

@@ -212,7 +212,8 @@ func TestDamagedSnapshotIsNamed(t *testing.T) {
 	isDamage(t, err)
 }
 
-// A clean stop leaves a snapshot of everything, so that the next start applies nothing again. A few entries are not worth one.
+// A clean stop leaves a snapshot of everything, so that the next start applies nothing again. A few
+// entries are not worth one.
 func TestCleanStopSparesTheNextStart(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")

@@ -1,2 +1,3 @@
-// Package consensus hosts Raft: one committed log of opaque entries applied to a Machine, its membership and the quorum question.
+// Package consensus hosts Raft: one committed log of opaque entries applied to a Machine, cluster
+// membership, and quorum checks.
 package consensus

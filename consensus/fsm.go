@@ -11,18 +11,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// applied is the only response that means success: Raft answers a proposal with a nil response when the goroutine that
-// applies entries ends in the middle of one.
+// applied is the only response that means success. Raft responds to a proposal with nil if the
+// goroutine that applies entries exits in the middle of one.
 type applied struct{ err error }
 
-// fsm hands committed entries to the Machine. It decides nothing.
+// fsm passes committed entries to the Machine. It makes no decisions.
 type fsm struct {
 	machine   Machine
 	halt      func(error)
 	committed func(index uint64) // set before Raft runs
 
-	since atomic.Int64 // bytes of entries that a restart would apply again, as no snapshot has them
-	size  atomic.Int64 // of the newest snapshot
+	since atomic.Int64 // bytes of entries since the last snapshot, which a restart would replay
+	size  atomic.Int64 // size of the latest snapshot
 }
 
 var (
@@ -30,8 +30,9 @@ var (
 	_ raft.ConfigurationStore = (*fsm)(nil)
 )
 
-// Apply ends this goroutine for good when the machine can not apply an entry: nothing after the entry is applied, and
-// its index is not counted as applied (a panic would count it, and a skipped entry is a silent divergence).
+// Apply applies an entry. If the machine cannot apply it, Apply terminates the calling goroutine,
+// so that no later entry is applied and the entry's index is not counted as applied (a panic would
+// count it, and a skipped entry is a silent divergence).
 func (f *fsm) Apply(l *raft.Log) any {
 	f.committed(l.Index)
 	f.since.Add(int64(len(l.Data)))
@@ -46,8 +47,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 	return nil
 }
 
-// StoreConfiguration lets the count of what was applied pass configuration entries, without which Raft takes no
-// snapshot of a quiet cluster after a change of its members.
+// StoreConfiguration lets the applied index advance past configuration entries. Without it, Raft
+// takes no snapshot of an idle cluster after a membership change.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) { f.committed(index) }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
@@ -60,11 +61,12 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	err := f.machine.Restore(in)
 	f.since.Store(0)
 	f.size.Store(in.n)
-	f.tooOld(err) // Raft would try older snapshots, or ask for the same one for ever
+	f.tooOld(err) // Raft would try older snapshots, or request the same one forever
 	return err
 }
 
-// tooOld halts the node if its program does not understand what other nodes have written.
+// tooOld halts the node and returns true if err means that this version cannot read what other
+// nodes have written.
 func (f *fsm) tooOld(err error) bool {
 	var old *state.TooOld
 	if !errors.As(err, &old) {
@@ -88,7 +90,7 @@ func (c *countingReader) Read(b []byte) (int, error) {
 type fsmSnapshot struct {
 	frozen io.WriterTo
 	of     *fsm
-	since  int64 // what it spares a restart, 0 once it is written
+	since  int64 // bytes of entries that it saves a restart from replaying; 0 once written
 }
 
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
@@ -106,5 +108,5 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	return nil
 }
 
-// Release is also called for a snapshot that Raft did not even begin to write.
+// Release is called even for a snapshot that Raft never began to write.
 func (s *fsmSnapshot) Release() { s.of.since.Add(s.since) }

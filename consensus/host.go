@@ -31,7 +31,7 @@ type Host struct {
 	members       *membership
 	fsm           *fsm
 	seen          *progressTable
-	found         progress // how far the log was when it was opened
+	found         progress // the progress of the log when it was opened
 	notify        chan bool
 	alone         atomic.Bool   // see Alone
 	leaderContext leaderContext // see LedBy
@@ -41,18 +41,18 @@ type Host struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	creating  sync.Mutex  // held while it is decided to which cluster this node belongs
+	creating  sync.Mutex  // held while deciding which cluster this node belongs to
 	inquiring atomic.Bool // see inquire
 
 	divided         atomic.Bool // see watchDigests
-	successorLogged atomic.Bool // see meetSuccessor
+	successorLogged atomic.Bool // see checkSuccessor
 	haltOnce        sync.Once
-	halted          chan struct{} // closed when the node must not go on
-	cause           error         // why; read after halted
+	halted          chan struct{} // closed when the node must not continue
+	cause           error         // read only after halted is closed
 
 	mu        sync.RWMutex // guards the rest
 	state     hostState
-	proposals sync.WaitGroup // proposals that Raft has not answered yet
+	proposals sync.WaitGroup // proposals that Raft has not yet responded to
 	stopped   chan struct{}
 }
 
@@ -64,8 +64,8 @@ const (
 	hostStopping
 )
 
-// Open opens the log and verifies that it belongs to the directory's node. Nothing runs before Start. A host that was
-// opened must be stopped.
+// Open opens the log and verifies that it belongs to the directory's node. Nothing runs until
+// Start. The caller must call Stop on the returned host.
 func Open(cfg Config) (*Host, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func Open(cfg Config) (*Host, error) {
 		return nil, err
 	}
 	cfg.Mux.Refuse(cfg.Removed)
-	h.stream = cfg.Mux.Raft(cfg.Network, h.ClusterID, cfg.Lookup, h.knows)
+	h.stream = cfg.Mux.Raft(cfg.Network, h.ClusterID, cfg.Lookup, h.isKnownPeer)
 	h.asker = transport.NewAsker(cfg.Mux.Dialer(cfg.Network), cfg.Lookup)
 	h.confirms = &confirmer{
 		self: id, leading: h.leadingTerm, voters: h.voterIDs, ask: h.askTerm,
@@ -110,7 +110,7 @@ func (h *Host) openStores() error {
 	return nil
 }
 
-// openLog opens the log in a file, and makes it if this node never had one.
+// openLog opens the log in file, creating it if this node has never had one.
 func (h *Host) openLog(file string) (*logstore.Store, error) {
 	if _, err := os.Stat(file); missing(err) && h.seen.of(h.id) == (progress{}) {
 		if err := logstore.Create(file); err != nil {
@@ -120,7 +120,7 @@ func (h *Host) openLog(file string) (*logstore.Store, error) {
 	return logstore.Open(file, h.halt)
 }
 
-// Start runs Raft. On an error nothing runs, and the host must still be stopped.
+// Start starts Raft. On error nothing is running, but the host must still be stopped.
 func (h *Host) Start() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -133,12 +133,13 @@ func (h *Host) Start() error {
 	trans := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: h.stream, MaxPool: 3, Timeout: h.cfg.scaled(5 * time.Second), Logger: newRaftLogger(h.cfg.Logger.Named("transport")),
 		MsgpackUseNewTimeFormat: true,
-		// One message at a time to each follower, without the pipeline of raft 1.7.3: when its reader of responses has ended
-		// (a newer term, a lost connection) its sender may wait for ever for room that only the reader would make, and with
-		// it replication to that follower and Shutdown. Entries are proposed one after another anyway.
+		// Send one message at a time to each follower, avoiding the pipeline of raft 1.7.3. Once
+		// its response reader has exited (a newer term, a lost connection), its sender may wait
+		// forever for room that only the reader would make, which blocks replication to that
+		// follower and Shutdown. Entries are proposed sequentially anyway.
 		MaxRPCsInFlight: 1,
 	})
-	term, _ := h.store.GetUint64([]byte("CurrentTerm")) // an error is one of Raft, too
+	term, _ := h.store.GetUint64([]byte("CurrentTerm")) // Raft will get the same error
 	notifier := newCommitNotifier(newTermGuard(h.ctx, trans, term))
 	h.fsm.committed = notifier.committed
 	r, err := h.newRaft(notifier)
@@ -177,7 +178,8 @@ func (h *Host) goFunc(f func()) {
 	}()
 }
 
-// newRaft turns Raft's panics on what it reads into the sentences they came from.
+// newRaft creates the Raft instance, converting Raft's panics on unreadable data into the errors
+// that caused them.
 func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -196,7 +198,7 @@ func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 	if err != nil {
 		return nil, h.startError(err)
 	}
-	if err := h.whyHalted(); err != nil { // Raft took an older snapshot instead of one that this program does not understand
+	if err := h.haltCause(); err != nil { // Raft fell back to an older snapshot because this version cannot read a newer one
 		r.Shutdown().Error()
 		return nil, err
 	}
@@ -204,13 +206,13 @@ func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 }
 
 func (h *Host) startError(err error) error {
-	// Raft passes causes on as text.
+	// Raft flattens causes into strings.
 	damaged := h.store.Damage()
 	var old *state.TooOld
 	switch {
 	case damaged != nil:
 		return damaged
-	case errors.As(h.whyHalted(), &old):
+	case errors.As(h.haltCause(), &old):
 		return old
 	case errors.Is(err, raft.ErrLogNotFound):
 		return &logstore.DamageError{File: h.store.File(), Reason: "entries are missing between the newest readable snapshot and the end of the log", Err: err}
@@ -220,7 +222,8 @@ func (h *Host) startError(err error) error {
 	return fmt.Errorf("start Raft on the log %s: %w", h.store.File(), err)
 }
 
-// Stop ends everything and waits. It does not touch the configuration of the cluster and is idempotent.
+// Stop shuts the host down and waits for it. It does not change the cluster configuration and is
+// idempotent.
 func (h *Host) Stop() {
 	h.mu.Lock()
 	was := h.state
@@ -244,7 +247,7 @@ func (h *Host) Stop() {
 	h.asker.Stop()
 	h.awaitRaft(h.wg.Wait)
 	if was == hostRunning && !h.stream.Passive() {
-		if err := h.seen.note(map[string]progress{h.id: h.progress()}, true); err != nil {
+		if err := h.seen.record(map[string]progress{h.id: h.progress()}, true); err != nil {
 			h.cfg.Logger.Warn("where the log ends was not written down", "error", err)
 		}
 	}
@@ -253,8 +256,9 @@ func (h *Host) Stop() {
 	}
 }
 
-// awaitRaft gives Raft time to answer what is under way, because it answers nothing after its end. A leader that lost its quorum gives
-// up within its lease. A halted node, or one that waits for space on its disk, never answers.
+// awaitRaft gives Raft time to respond to pending operations, because it responds to none after
+// shutdown. A leader that has lost its quorum steps down within its lease. A node that has halted
+// or is waiting for disk space never responds.
 func (h *Host) awaitRaft(wait func()) {
 	done := make(chan struct{})
 	go func() {
@@ -273,8 +277,8 @@ func (h *Host) awaitRaft(wait func()) {
 	}
 }
 
-// whyHalted is nil while the node may go on.
-func (h *Host) whyHalted() error {
+// haltCause returns the error that halted the node, or nil if it has not halted.
+func (h *Host) haltCause() error {
 	select {
 	case <-h.halted:
 		return h.cause
@@ -283,7 +287,7 @@ func (h *Host) whyHalted() error {
 	}
 }
 
-// halt makes this node go no further: the process is told once.
+// halt stops this node from continuing and calls Config.Fatal once.
 func (h *Host) halt(err error) {
 	h.haltOnce.Do(func() {
 		h.cause = err
@@ -292,9 +296,9 @@ func (h *Host) halt(err error) {
 	})
 }
 
-// knows tells whether a node may speak Raft to this one. Gossip counts too, because all servers that this node knows may have been
-// replaced while it was away.
-func (h *Host) knows(id string) bool {
+// isKnownPeer reports whether a node may send Raft RPCs to this one. Gossip members count too,
+// because all servers in this node's configuration may have been replaced while it was down.
+func (h *Host) isKnownPeer(id string) bool {
 	mine := h.ClusterID()
 	return slices.ContainsFunc(h.Servers(), func(s Server) bool { return s.ID == id }) ||
 		slices.ContainsFunc(h.cfg.Members(), func(m MemberInfo) bool { return m.ID == id && (m.ClusterID == "" || m.ClusterID == mine) })

@@ -15,17 +15,18 @@ type Server struct {
 	Leader bool
 }
 
-// ID is this node's id.
+// ID returns this node's ID.
 func (h *Host) ID() string { return h.id }
 
-// running returns Raft once it runs.
+// running returns the Raft instance and whether it has been started.
 func (h *Host) running() (*raft.Raft, bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.raft, h.raft != nil
 }
 
-// Leader returns the leader that this node knows, this node's term, and whether this node leads. id is empty if no leader is known.
+// Leader returns the ID of the known leader, this node's term, and whether this node is the leader.
+// id is empty if no leader is known.
 func (h *Host) Leader() (id string, term uint64, isSelf bool) {
 	r, ok := h.running()
 	if !ok {
@@ -36,13 +37,14 @@ func (h *Host) Leader() (id string, term uint64, isSelf bool) {
 	}
 	_, lid := r.LeaderWithID()
 	if string(lid) == h.id {
-		lid = "" // a lead that just ended, or has not begun
+		lid = "" // leadership has just ended, or has not begun
 	}
 	return string(lid), r.CurrentTerm(), false
 }
 
-// leadingTerm returns the term in which this node leads. The state is read between two readings of the term: a term
-// never goes back, so the same term on both sides is the term of that state.
+// leadingTerm returns the current term and whether this node is the leader in it. The state is read
+// between two reads of the term. Terms never decrease, so if both reads agree, the state belongs to
+// that term.
 func (h *Host) leadingTerm() (uint64, bool) {
 	r, ok := h.running()
 	if !ok {
@@ -52,7 +54,7 @@ func (h *Host) leadingTerm() (uint64, bool) {
 	return term, r.State() == raft.Leader && r.CurrentTerm() == term
 }
 
-// Servers returns the newest configuration, committed or not.
+// Servers returns the latest configuration, committed or not.
 func (h *Host) Servers() []Server {
 	r, ok := h.running()
 	if !ok {
@@ -66,8 +68,8 @@ func (h *Host) Servers() []Server {
 	return out
 }
 
-// Alone tells whether this node leads as the only voter and will call Config.Joined before there is another. Until then no other node
-// can decide anything.
+// Alone reports whether this node is the leader and only voter, and will call Config.Joined before
+// another voter is added. Until then no other node can decide anything.
 func (h *Host) Alone() bool {
 	voters := h.voterIDs()
 	return h.alone.Load() && len(voters) == 1 && voters[0] == h.id
@@ -90,9 +92,10 @@ func (h *Host) voterIDs() []string {
 	return ids
 }
 
-// ConfirmTerm returns when a majority of the voters, asked after the call, has confirmed that the term in which this node leads is
-// still theirs. Concurrent callers share one round. ErrNotLeader means that another term has begun, or that this node does not lead.
-// ErrNoQuorum means that too few voters answered.
+// ConfirmTerm returns once a majority of the voters, queried after the call began, has confirmed
+// that the term in which this node leads is still current. Concurrent callers share one round. It
+// returns ErrNotLeader if another term has begun or this node is not the leader, and ErrNoQuorum if
+// too few voters answered.
 func (h *Host) ConfirmTerm(ctx context.Context) (Confirmation, error) {
 	if _, ok := h.leadingTerm(); !ok {
 		return Confirmation{}, ErrNotLeader
@@ -104,7 +107,8 @@ func (h *Host) askTerm(ctx context.Context, id string, term uint64) (answer, err
 	return h.ask(ctx, id, question{Kind: askTerm, Cluster: h.cfg.Dir.Identity().ClusterID, Term: term})
 }
 
-// TransferLeadership hands the lead to the most advanced other voter. It never changes the configuration.
+// TransferLeadership transfers leadership to the most up-to-date other voter. It never changes the
+// configuration.
 func (h *Host) TransferLeadership(ctx context.Context) error {
 	err := h.await(ctx, func() error { return h.raft.LeadershipTransfer().Error() })
 	if err != nil {
@@ -113,7 +117,7 @@ func (h *Host) TransferLeadership(ctx context.Context) error {
 	return nil
 }
 
-// TransferLeadershipTo hands the lead to one voter.
+// TransferLeadershipTo transfers leadership to the given voter.
 func (h *Host) TransferLeadershipTo(ctx context.Context, id string) error {
 	err := h.await(ctx, func() error {
 		return h.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id)).Error()
@@ -124,18 +128,20 @@ func (h *Host) TransferLeadershipTo(ctx context.Context, id string) error {
 	return nil
 }
 
-// LeadershipEvents delivers true when this node begins to lead and false when it ceases to. A reader that falls behind
-// still gets the last change and the one before it, so that no flap is taken for quiet. There is one reader.
+// LeadershipEvents returns a channel that delivers true when this node gains leadership and false
+// when it loses it. A reader that falls behind still receives the last two changes, so that a flap
+// is not missed. There must be only one reader.
 func (h *Host) LeadershipEvents() <-chan bool { return h.events.out }
 
-// watchLeadership takes every message of Raft, hands it on, and runs the owner of the membership while this node leads.
+// watchLeadership receives and forwards every leadership notification from Raft, and runs the
+// membership manager while this node is the leader.
 func (h *Host) watchLeadership() {
 	defer h.members.lead(false)
 	h.goFunc(func() { h.events.run(h.ctx) })
 	for {
 		select {
 		case leads := <-h.notify:
-			h.pace(leads)
+			h.setHeartbeatTimeout(leads)
 			h.events.push(leads)
 			h.members.lead(leads)
 		case <-h.ctx.Done():
@@ -144,8 +150,8 @@ func (h *Host) watchLeadership() {
 	}
 }
 
-// pace sets the heartbeat timeout for a leader or a follower.
-func (h *Host) pace(leads bool) {
+// setHeartbeatTimeout sets the heartbeat timeout for a leader or a follower.
+func (h *Host) setHeartbeatTimeout(leads bool) {
 	rc := h.raft.ReloadableConfig()
 	rc.HeartbeatTimeout = h.cfg.scaled(tick)
 	if leads {
@@ -157,7 +163,7 @@ func (h *Host) pace(leads bool) {
 	}
 }
 
-// eventQueue keeps the last two of the changes that its reader has not taken.
+// eventQueue keeps the last two leadership changes that its reader has not received.
 type eventQueue struct {
 	out  chan bool
 	wake chan struct{} // capacity 1

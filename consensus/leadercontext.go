@@ -8,30 +8,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leaderContext is the latest leader that this node has known, and a context that lasts until it knows of another one.
+// leaderContext holds the latest known leader and a context that lasts until another leader is
+// known.
 type leaderContext struct {
-	mu    sync.Mutex // guards the rest
-	of    string     // "" before the first
-	ctx   context.Context
-	ended context.CancelFunc
+	mu       sync.Mutex // guards the rest
+	leaderID string     // "" before the first leader
+	ctx      context.Context
+	cancel   context.CancelFunc
 }
 
-// leaderGrace is how long a leader's answers may arrive after its end: one that hands the lead over has just sent some.
+// leaderGrace is how long a leader's responses may still arrive after its leadership ends. A leader
+// that transfers leadership has just sent some.
 const leaderGrace = 50 * time.Millisecond
 
-// LedBy gives a context that ends soon after this node knows of another leader than id.
+// LedBy returns a context that is canceled soon after this node observes a leader other than id.
 func (h *Host) LedBy(id string) context.Context {
 	l := &h.leaderContext
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now, _, _ := h.Leader(); l.ctx == nil || now != "" && now != l.of {
+	if now, _, _ := h.Leader(); l.ctx == nil || now != "" && now != l.leaderID {
 		if l.ctx != nil {
-			time.AfterFunc(leaderGrace, l.ended)
+			time.AfterFunc(leaderGrace, l.cancel)
 		}
-		l.of = now
-		l.ctx, l.ended = context.WithCancel(context.Background())
+		l.leaderID = now
+		l.ctx, l.cancel = context.WithCancel(context.Background())
 	}
-	if id == l.of {
+	if id == l.leaderID {
 		return l.ctx
 	}
 	over, end := context.WithCancel(context.Background())
@@ -39,7 +41,7 @@ func (h *Host) LedBy(id string) context.Context {
 	return over
 }
 
-// watchLeader notices each new leader while the host runs.
+// watchLeader observes leader changes while the host is running.
 func (h *Host) watchLeader() {
 	news := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(news, false, func(o *raft.Observation) bool { _, leader := o.Data.(raft.LeaderObservation); return leader })

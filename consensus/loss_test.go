@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// losses are ways in which a log comes to lack what its node has acknowledged. older is a copy of the log from before the last
-// start. bbolt finds nothing wrong with most of the results.
+// losses are ways in which a log comes to lack what its node has acknowledged. older is a copy of
+// the log from before the last start. bbolt finds nothing wrong with most of the results.
 var losses = map[string]func(t *testing.T, log, older string) error{
 	"empty":             func(_ *testing.T, log, _ string) error { return os.Truncate(log, 0) },
 	"missing":           func(_ *testing.T, log, _ string) error { return os.Remove(log) },
@@ -45,7 +45,8 @@ func copyFile(t testing.TB, from, to string) {
 	}
 }
 
-// A lone node that has lost a part of its log says so at each start, because no other node can know.
+// A lone node that has lost a part of its log says so at each start, because no other node can
+// know.
 func TestLostLogIsNoticedAlone(t *testing.T) {
 	t.Parallel()
 	for name, lose := range losses {
@@ -80,8 +81,8 @@ func TestLostLogIsNoticedAlone(t *testing.T) {
 	}
 }
 
-// Of three voters one was down, and one of the two that acknowledged the last entries loses them. It must not elect the one
-// that was down, although no node that saw more of it is there.
+// Of three voters one was down, and one of the two that acknowledged the last entries loses them.
+// It must not elect the one that was down, although no node that saw more of it is there.
 func TestLostLogElectsNobody(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"empty", "a shorter one"} {

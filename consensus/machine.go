@@ -6,26 +6,32 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Machine is what committed entries are applied to. Apply, Freeze and Restore are called from one goroutine only.
+// Machine is the state machine to which committed entries are applied. Apply, Freeze and Restore
+// are called from a single goroutine.
 type Machine interface {
-	// Apply changes the state as the entry says. nil means applied; state.ErrRefused means that nothing was changed
-	// and that every other replica refuses the entry too; any other error means that this node cannot apply it, and
-	// the node halts without going past the entry.
+	// Apply applies an entry to the state and returns nil on success. state.ErrRefused means that
+	// nothing was changed and that every other replica refuses the entry too. Any other error means
+	// that this node cannot apply the entry, and the node halts without advancing past it.
 	Apply(entry []byte) error
-	// Index is the index of the last entry applied: the one index of the product, unrelated to Raft's own.
+	// Index returns the index of the last applied entry. This is the application's only index, and
+	// is unrelated to Raft's.
 	Index() uint64
-	// DigestAt is equal on all replicas that were in the same state at an index. It knows the latest indexes only.
+	// DigestAt returns the digest of the state at an index, which is equal on all replicas that had
+	// the same state there. Only recent indexes are known.
 	DigestAt(index uint64) (digest uint64, known bool)
-	// Freeze only takes a pointer; the work is in WriteTo, which runs beside later calls of Apply.
+	// Freeze only captures a pointer. The work is done in WriteTo, which runs concurrently with
+	// later calls to Apply.
 	Freeze() io.WriterTo
-	// Restore replaces everything by what WriteTo wrote; it verifies a checksum of its own and changes nothing on error.
+	// Restore replaces the whole state with the output of WriteTo. It verifies its own checksum and
+	// changes nothing on error.
 	Restore(r io.Reader) error
 }
 
-// ErrRefused answers an entry that was made on another state than the one it met.
+// ErrRefused is returned for an entry that was decided on a different state than the one it is
+// applied to.
 var ErrRefused = state.ErrRefused
 
-// StoreMachine makes a Machine of the replicated tables.
+// StoreMachine returns a Machine backed by the replicated tables.
 func StoreMachine(s *state.Store) Machine { return storeMachine{s} }
 
 type storeMachine struct{ *state.Store }

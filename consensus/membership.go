@@ -13,8 +13,9 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
-// membership changes the Raft configuration while this node leads. Nothing else changes it. Live nodes become replicas, ids that the
-// cluster has removed leave the configuration, and autopilot decides with our promoter which replicas vote.
+// membership changes the Raft configuration while this node is the leader; nothing else changes it.
+// Live nodes become replicas, IDs that the cluster has removed are dropped from the configuration,
+// and autopilot uses promoter to decide which replicas vote.
 type membership struct {
 	h        *Host
 	pilot    *autopilot.Autopilot
@@ -22,10 +23,10 @@ type membership struct {
 	cancel   context.CancelFunc
 	done     chan struct{} // closed when the last run has ended
 
-	warned map[string]string // the last warning about each node, in the present run
+	warned map[string]string // the last warning about each node in the current run
 
 	mu    sync.Mutex      // guards heard
-	heard map[string]bool // the servers that have answered since this node leads; nil before the first round
+	heard map[string]bool // servers that have answered since this node became leader; nil before the first round
 }
 
 func newMembership(h *Host) *membership {
@@ -40,8 +41,8 @@ func newMembership(h *Host) *membership {
 	return m
 }
 
-// lead begins or ends the run of this leadership. A new run waits for the end of the one before. It is called from one
-// goroutine.
+// lead starts or stops the reconciliation loop when leadership changes. A new run waits for the
+// previous one to end. It is called from a single goroutine.
 func (m *membership) lead(leads bool) {
 	if m.cancel != nil {
 		m.cancel()
@@ -82,7 +83,8 @@ func (m *membership) run(ctx context.Context) {
 	}
 }
 
-// warn logs once why nothing is changed for a node: the change is tried again at every tick.
+// warn logs why a change for a node failed. It suppresses repeats, because the change is retried on
+// every tick.
 func (m *membership) warn(ctx context.Context, node, what string, err error) {
 	text := fmt.Sprint(what, err)
 	if ctx.Err() == nil && m.warned[node] != text {
@@ -112,7 +114,7 @@ func (m *membership) reconcile(ctx context.Context) {
 	}
 }
 
-// add takes a node in as a replica, after it has recorded that it belongs to this cluster.
+// add adds a node as a replica, after the node has recorded that it belongs to this cluster.
 func (m *membership) add(ctx context.Context, info MemberInfo) bool {
 	cluster := m.h.ClusterID()
 	if cluster == "" || (info.ClusterID != "" && info.ClusterID != cluster) {
@@ -136,7 +138,7 @@ func (m *membership) add(ctx context.Context, info MemberInfo) bool {
 
 var errFewHealthy = errors.New("fewer than a majority of the other voters are healthy")
 
-// remove takes a removed id out of the configuration, unless that would leave less than a healthy majority.
+// remove drops a removed ID from the configuration, unless that would leave no healthy majority.
 func (m *membership) remove(ctx context.Context, s Server) {
 	if s.ID == m.h.id {
 		if err := m.h.TransferLeadership(ctx); err != nil {

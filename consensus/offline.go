@@ -18,22 +18,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Offline says what the data directory of a stopped node holds of its cluster's state.
+// Offline describes the cluster state in the data directory of a stopped node.
 type Offline struct {
 	ClusterID string `json:"clusterId"`
 	NodeID    string `json:"nodeId"`
-	// Voters are the ids of the newest configuration in the log, this node's among them if it voted.
+	// Voters are the IDs of the voters in the log's latest configuration, including this node if it
+	// was one.
 	Voters []string `json:"voters"`
-	// Term and LastIndex are those of the last entry that could be read. It need not have been committed: a majority that is
-	// gone cannot say so any more.
+	// Term and LastIndex identify the last readable entry. It may not have been committed: a lost
+	// majority can no longer confirm that.
 	Term      uint64 `json:"term"`
 	LastIndex uint64 `json:"lastIndex"`
-	// Damage says why entries behind LastIndex cannot be read; empty when the log ends there.
+	// Damage explains why entries after LastIndex cannot be read. It is empty if the log ends
+	// there.
 	Damage string `json:"damage,omitempty"`
-	// Ahead are the servers that once had more than this log, this node itself included.
+	// Ahead lists the servers, including this node, that were once ahead of this log.
 	Ahead []Ahead `json:"ahead,omitempty"`
 
-	members int // how many servers the newest configuration has, voting or not
+	members int // number of servers in the latest configuration, voting or not
 
 	path   string
 	lock   *os.File
@@ -48,8 +50,9 @@ type Ahead struct {
 	LastIndex uint64 `json:"lastIndex"`
 }
 
-// OpenOffline brings a machine to the state that the data directory of a stopped node holds: its newest readable snapshot, and
-// every entry behind it that can be read, committed or not. It changes nothing in the directory, and keeps it locked until Close.
+// OpenOffline loads into machine the state in the data directory of a stopped node: the latest
+// readable snapshot and every readable entry after it, committed or not. It does not modify the
+// directory, and keeps it locked until Close.
 func OpenOffline(path string, machine Machine, logger hclog.Logger) (*Offline, error) {
 	o, err := lockOffline(path, logger)
 	if err != nil {
@@ -62,7 +65,7 @@ func OpenOffline(path string, machine Machine, logger hclog.Logger) (*Offline, e
 	return o, nil
 }
 
-// ErrNoState is returned for the data directory of a node that was started and has joined no mesh.
+// ErrNoState is returned for the data directory of a node that was started but never joined a mesh.
 var ErrNoState = errors.New("its node never belonged to a mesh")
 
 func lockOffline(path string, logger hclog.Logger) (*Offline, error) {
@@ -90,14 +93,16 @@ func lockOffline(path string, logger hclog.Logger) (*Offline, error) {
 	return o, nil
 }
 
-// Healthy tells whether the node can go on by itself: it is the only voter, and its log is whole.
+// Healthy reports whether the node can continue by itself: it is the only voter, and its log is
+// intact.
 func (o *Offline) Healthy() bool {
 	return len(o.Voters) == 1 && o.Voters[0] == o.NodeID && o.Damage == "" && len(o.Ahead) == 0
 }
 
-// Members is how many nodes the cluster has in the newest configuration in the data directory of a stopped node.
+// Members returns the number of nodes in the latest configuration in the data directory of a
+// stopped node.
 func Members(path string) (int, error) {
-	o, err := OpenOffline(path, blind{}, hclog.NewNullLogger())
+	o, err := OpenOffline(path, discardMachine{}, hclog.NewNullLogger())
 	if err != nil {
 		return 0, err
 	}
@@ -105,17 +110,17 @@ func Members(path string) (int, error) {
 	return o.members, nil
 }
 
-// blind is the Machine of a reader that needs the configuration alone.
-type blind struct{ Machine }
+// discardMachine is a Machine for readers that need only the configuration.
+type discardMachine struct{ Machine }
 
-func (blind) Apply([]byte) error { return nil }
+func (discardMachine) Apply([]byte) error { return nil }
 
-func (blind) Restore(r io.Reader) error {
+func (discardMachine) Restore(r io.Reader) error {
 	_, err := io.Copy(io.Discard, r)
 	return err
 }
 
-// Close lets the node of the directory start again.
+// Close unlocks the directory, so that its node can start again.
 func (o *Offline) Close() { o.lock.Close() }
 
 func (o *Offline) read(machine Machine) error {
@@ -132,11 +137,11 @@ func (o *Offline) read(machine Machine) error {
 	if o.LastIndex == 0 {
 		return fmt.Errorf("%s holds neither a snapshot nor an entry that can be read: %s", o.path, o.Damage)
 	}
-	o.compare()
+	o.findAhead()
 	return nil
 }
 
-// restore takes the newest snapshot that can be read.
+// restore loads the latest readable snapshot.
 func (o *Offline) restore(snapshots raft.SnapshotStore, machine Machine) error {
 	metas, err := snapshots.List()
 	if err != nil {
@@ -168,7 +173,7 @@ func (o *Offline) configure(c raft.Configuration) {
 	}
 }
 
-// replayFile applies the entries of a log that no process uses.
+// replayFile applies the entries of a log file that is not in use.
 func (o *Offline) replayFile(file string, machine Machine) error {
 	log, err := logstore.OpenReadOnly(file)
 	if err != nil {
@@ -179,7 +184,8 @@ func (o *Offline) replayFile(file string, machine Machine) error {
 	return o.replay(log, machine)
 }
 
-// replay applies the entries behind LastIndex up to the end of the log, or to the first one that cannot be read.
+// replay applies the entries after LastIndex, up to the end of the log or the first unreadable
+// entry.
 func (o *Offline) replay(log raft.LogStore, machine Machine) error {
 	last, err := log.LastIndex()
 	for i := o.LastIndex + 1; err == nil && i <= last; i++ {
@@ -203,8 +209,9 @@ func (o *Offline) replay(log raft.LogStore, machine Machine) error {
 	return nil
 }
 
-// Unconfirmed brings a machine to the state that this node holds, whether its entries were committed or not: for reads while no
-// leader says what is. The machine must not be the one that Raft applies to, because the next leader may replace the last entries.
+// Unconfirmed loads this node's state into machine, including uncommitted entries, to serve reads
+// while there is no leader. The machine must not be the one that Raft applies entries to, because
+// the next leader may replace the last entries.
 func (h *Host) Unconfirmed(machine Machine) error {
 	var o Offline
 	if err := o.restore(h.snaps, machine); err != nil {
@@ -213,8 +220,9 @@ func (h *Host) Unconfirmed(machine Machine) error {
 	return o.replay(h.store, machine)
 }
 
-// compare notes which servers had more than this log, as far as its node saw them. The node itself is one of them if its log lost entries.
-func (o *Offline) compare() {
+// findAhead records the servers that this node saw ahead of this log. The node itself is one of
+// them if its log has lost entries.
+func (o *Offline) findAhead() {
 	mine := logEnd{LastIndex: o.LastIndex, LastTerm: o.Term}
 	for _, id := range slices.Sorted(maps.Keys(o.was.Seen)) {
 		if s := o.was.Seen[id]; s.after(mine) {
@@ -223,7 +231,8 @@ func (o *Offline) compare() {
 	}
 }
 
-// Answering returns the other voters that answer for the cluster now, at the addresses where they were last.
+// Answering returns the other voters that currently answer for the cluster at their last known
+// addresses.
 func (o *Offline) Answering(ctx context.Context, dialer transport.Dialer) []string {
 	a := transport.NewAsker(dialer, func(id string) (string, bool) { at, ok := o.was.Peers[id]; return at, ok })
 	defer a.Stop()
@@ -237,7 +246,7 @@ func (o *Offline) Answering(ctx context.Context, dialer transport.Dialer) []stri
 			continue
 		}
 		wg.Go(func() {
-			if said, err := ask(ctx, a, id, question{Kind: askStatus, Cluster: o.ClusterID}); err == nil && said.Cluster == o.ClusterID {
+			if resp, err := ask(ctx, a, id, question{Kind: askStatus, Cluster: o.ClusterID}); err == nil && resp.Cluster == o.ClusterID {
 				mu.Lock()
 				defer mu.Unlock()
 				found = append(found, id)

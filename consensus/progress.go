@@ -9,16 +9,17 @@ import (
 	"time"
 )
 
-// progress is how far a server has come. Each part of it only ever grows. If a log lacks anything that was once seen of its
-// node, by the node itself or by a peer, then the log has lost something, whatever happened to the file.
+// progress records how far a server has advanced. Each field only ever increases. If a log is
+// behind any progress ever observed for its node, by the node itself or by a peer, then the log has
+// lost data, whatever happened to the file.
 type progress struct {
-	Boot string `json:"boot"`           // of the newest start with which it took part
+	Boot string `json:"boot"`           // ID of the latest boot that participated in Raft
 	Term uint64 `json:"term,omitempty"` // its current term
 	logEnd
 }
 
-// with returns the most of both.
-func (p progress) with(o progress) progress {
+// merge returns the field-wise maximum of p and o.
+func (p progress) merge(o progress) progress {
 	p.Boot = max(p.Boot, o.Boot)
 	p.Term = max(p.Term, o.Term)
 	if o.after(p.logEnd) {
@@ -27,8 +28,9 @@ func (p progress) with(o progress) progress {
 	return p
 }
 
-// lacks says what of the seen progress is missing; "" means nothing. A log can also lack entries because a newer leader
-// took them back and the process ended before it had stored those of that leader. Giving up the id is safe then, too.
+// lacks describes the part of seen that p is missing, or returns "" if there is none. A log can
+// also lack entries because a newer leader truncated them and the process exited before storing
+// that leader's entries. Retiring the ID is safe in that case too.
 func (p progress) lacks(seen progress) string {
 	switch {
 	case seen.Boot > p.Boot:
@@ -41,18 +43,19 @@ func (p progress) lacks(seen progress) string {
 	return ""
 }
 
-// progressTable holds the most that this node saw of each server, itself included. It is kept in the lineage, outside raft/:
-// a new boot or term at once, a longer log every ten seconds.
+// progressTable holds the furthest progress that this node has observed for each server, including
+// itself. It is persisted in the lineage, outside raft/: immediately for a new boot or term, and
+// every ten seconds for a longer log.
 type progressTable struct {
 	dir *Dir
 
 	mu    sync.Mutex // guards the rest
 	known map[string]progress
-	at    time.Time // when it was written
+	at    time.Time // when it was last persisted
 }
 
-// keepProgressEvery is how often a log that only grew is written down.
-const keepProgressEvery = 10 * time.Second
+// progressSaveInterval is how often progress is persisted if only the log has grown.
+const progressSaveInterval = 10 * time.Second
 
 func newProgressTable(d *Dir) *progressTable {
 	t := &progressTable{dir: d, known: map[string]progress{}}
@@ -66,24 +69,24 @@ func (t *progressTable) of(id string) progress {
 	return t.known[id]
 }
 
-// note takes in what was seen. With force everything is on the disk when it returns.
-func (t *progressTable) note(seen map[string]progress, force bool) error {
+// record merges seen into the table. If force is set, everything is on disk when it returns.
+func (t *progressTable) record(seen map[string]progress, force bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, p := range seen {
-		t.known[id] = t.known[id].with(p)
+		t.known[id] = t.known[id].merge(p)
 	}
-	return t.keep(force)
+	return t.persist(force)
 }
 
-// forget drops all servers but the given ones.
-func (t *progressTable) forget(but []string) {
+// forget drops all servers except the given ones.
+func (t *progressTable) forget(except []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.known, func(id string, _ progress) bool { return !slices.Contains(but, id) })
+	maps.DeleteFunc(t.known, func(id string, _ progress) bool { return !slices.Contains(except, id) })
 }
 
-func (t *progressTable) keep(force bool) error {
+func (t *progressTable) persist(force bool) error {
 	kept := t.dir.current().Seen
 	if maps.Equal(t.known, kept) {
 		return nil
@@ -93,7 +96,7 @@ func (t *progressTable) keep(force bool) error {
 		was := kept[id]
 		urgent = urgent || now.Boot != was.Boot || now.Term != was.Term
 	}
-	if !urgent && time.Since(t.at) < keepProgressEvery {
+	if !urgent && time.Since(t.at) < progressSaveInterval {
 		return nil
 	}
 	known := maps.Clone(t.known)
@@ -104,15 +107,15 @@ func (t *progressTable) keep(force bool) error {
 	return nil
 }
 
-// watchProgress keeps the table up to date while the host runs.
+// watchProgress keeps the progress table up to date while the host is running.
 func (h *Host) watchProgress() {
 	ticker := time.NewTicker(h.cfg.scaled(time.Second))
 	defer ticker.Stop()
-	told := false
+	warned := false
 	for {
 		seen := map[string]progress{}
 		for id, a := range h.askAll(h.otherVoters(), question{Kind: askStatus}) {
-			if a.Status != nil && !a.Status.Passive { // a passive voter does nothing that it could forget
+			if a.Status != nil && !a.Status.Passive { // a passive voter does nothing that it could lose
 				seen[id] = progress{Boot: a.Status.Boot, Term: a.Term, logEnd: a.Status.logEnd}
 			}
 		}
@@ -124,12 +127,12 @@ func (h *Host) watchProgress() {
 			servers = append(servers, s.ID)
 		}
 		h.seen.forget(servers)
-		h.meetSuccessor()
-		err := errors.Join(h.seen.note(seen, false), h.rememberPeers())
-		if err != nil && !told {
+		h.checkSuccessor()
+		err := errors.Join(h.seen.record(seen, false), h.rememberPeers())
+		if err != nil && !warned {
 			h.cfg.Logger.Warn("how far the nodes are, and where, was not written down; it is tried again", "error", err)
 		}
-		told = err != nil
+		warned = err != nil
 		select {
 		case <-ticker.C:
 		case <-h.ctx.Done():
@@ -138,8 +141,8 @@ func (h *Host) watchProgress() {
 	}
 }
 
-// rememberPeers writes down where the other servers are, for a start that finds the log damaged. A server that gossip does not
-// see stays where it was.
+// rememberPeers persists the addresses of the other servers, for use if startup finds the log
+// damaged. A server that gossip does not report keeps its previous address.
 func (h *Host) rememberPeers() error {
 	before, now := h.cfg.Dir.current().Peers, map[string]string{}
 	for _, s := range h.Servers() {
@@ -157,7 +160,7 @@ func (h *Host) rememberPeers() error {
 	return h.cfg.Dir.update(func(l *lineage) { l.Peers = now })
 }
 
-// progress is how far this node is while it takes part.
+// progress returns this node's progress while it participates in Raft.
 func (h *Host) progress() progress {
 	return progress{Boot: h.cfg.Dir.Identity().Boot, Term: h.raft.CurrentTerm(), logEnd: lastEntry(h.raft)}
 }

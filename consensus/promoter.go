@@ -11,12 +11,13 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
-// pilotDelegate tells autopilot about the servers.
+// pilotDelegate provides autopilot with information about the servers.
 type pilotDelegate struct{ h *Host }
 
 var _ autopilot.ApplicationIntegration = (*pilotDelegate)(nil)
 
-// AutopilotConfig leaves the cleanup of dead servers off: a dead voter is replaced, never just removed.
+// AutopilotConfig leaves dead server cleanup disabled: a dead voter is replaced, never just
+// removed.
 func (d *pilotDelegate) AutopilotConfig() *autopilot.Config {
 	return &autopilot.Config{
 		LastContactThreshold:    d.h.cfg.scaled(200 * time.Millisecond),
@@ -27,10 +28,11 @@ func (d *pilotDelegate) AutopilotConfig() *autopilot.Config {
 
 func (d *pilotDelegate) NotifyState(*autopilot.State) {}
 
-// KnownServers are those that gossip sees alive. Gossip only ever makes a server look worse: health needs an answer.
+// KnownServers returns the servers that gossip reports as alive. Gossip can only mark a server as
+// unhealthy; to be healthy, it must answer.
 func (d *pilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	known := map[raft.ServerID]*autopilot.Server{}
-	for _, m := range append(d.h.cfg.Members(), MemberInfo{ID: d.h.id}) { // gossip may not have begun here
+	for _, m := range append(d.h.cfg.Members(), MemberInfo{ID: d.h.id}) { // gossip may not have started yet
 		known[raft.ServerID(m.ID)] = &autopilot.Server{
 			ID: raft.ServerID(m.ID), Name: m.ID, Address: raft.ServerAddress(m.ID),
 			NodeStatus: autopilot.NodeAlive, NodeType: autopilot.NodeVoter, IsLeader: m.ID == d.h.id,
@@ -39,8 +41,8 @@ func (d *pilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	return known
 }
 
-// FetchServerStats asks every server at once. A server without an answer counts as never heard of: autopilot would keep
-// its last good figures.
+// FetchServerStats queries all servers concurrently. A server that does not answer is reported as
+// never contacted, because autopilot would otherwise keep its last good stats.
 func (d *pilotDelegate) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -66,24 +68,26 @@ func (d *pilotDelegate) FetchServerStats(ctx context.Context, servers map[raft.S
 		})
 	}
 	wg.Wait()
-	d.h.members.takeReplies(ctx, replies)
+	d.h.members.handleReplies(ctx, replies)
 	return out
 }
 
-// RemoveFailedServer is never called: the cleanup of dead servers is off.
+// RemoveFailedServer is never called, because dead server cleanup is disabled.
 func (d *pilotDelegate) RemoveFailedServer(*autopilot.Server) {}
 
-// promoter decides who votes (DESIGN.md 8): an odd number of voters, reached by back-to-back pairs, up to the replicated
-// setting. A voter that fell silent for long is replaced: a healthy replica is promoted first, then the dead voter
-// becomes a replica, so the quorum never depends on one more server than before. A failure alone demotes no voter.
+// promoter decides which servers vote (DESIGN.md 8). It keeps an odd number of voters, reached by
+// back-to-back pairs, up to the replicated setting. A voter that has been silent for long is
+// replaced: a healthy replica is promoted first, and then the dead voter is demoted to a replica,
+// so the quorum never depends on more servers than before. A failure alone never demotes a voter.
 //
-// A voter that a person has removed from the mesh is replaced in the same way, but at once, and also while it is healthy.
+// A voter that an operator has removed from the mesh is replaced in the same way, but immediately,
+// and even if it is healthy.
 type promoter struct {
 	voters       func() int
-	leaving      func(id string) bool // a person has asked for its removal
+	leaving      func(id string) bool // reports whether an operator has requested its removal
 	replaceAfter time.Duration
 	now          func() time.Time
-	alone        func(bool) // told whether the leader is the only voter and proposes no other; may be nil
+	alone        func(bool) // called with whether the leader is the only voter and proposes no other; may be nil
 }
 
 var _ autopilot.Promoter = (*promoter)(nil)
@@ -104,11 +108,12 @@ func (p *promoter) FilterFailedServerRemovals(*autopilot.Config, *autopilot.Stat
 	return &autopilot.FailedServers{}
 }
 
-// firstStable is how long a node has to be healthy to become one of the first three voters: a mesh that survives no loss
-// yet gains more by its next voters than it risks by a shaky one.
+// firstStable is how long a node must be healthy to become one of the first three voters. A mesh
+// that cannot yet survive any failure gains more from additional voters than it risks from an
+// unstable one.
 const firstStable = 2 * time.Second
 
-// stableFor is how long a replica has to be healthy before it may vote.
+// stableFor returns how long a replica must be healthy before it may vote.
 func (p *promoter) stableFor(c *autopilot.Config, s *autopilot.State) time.Duration {
 	stable := s.ServerStabilizationTime(c)
 	if len(s.Voters) < 3 {
@@ -117,7 +122,7 @@ func (p *promoter) stableFor(c *autopilot.Config, s *autopilot.State) time.Durat
 	return stable
 }
 
-// target is how many voters there should be.
+// target returns the desired number of voters.
 func (p *promoter) target() int { return max((p.voters()-1)|1, 1) }
 
 func (p *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, s *autopilot.State) autopilot.RaftChanges {
@@ -141,7 +146,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 				healthy++
 			}
 			if srv.State == autopilot.RaftLeader {
-				continue // it neither replaces nor demotes itself
+				continue // the leader neither replaces nor demotes itself
 			}
 			if leaves || !srv.Health.Healthy && p.now().Sub(srv.Health.StableSince) >= p.replaceAfter {
 				dead = append(dead, id)
@@ -156,7 +161,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 	for _, ids := range [][]raft.ServerID{dead, spare, candidates} {
 		slices.SortFunc(ids, byID)
 	}
-	if p.leaving(string(s.Leader)) { // it hands the lead over, and the next leader replaces it
+	if p.leaving(string(s.Leader)) { // transfer leadership; the next leader replaces this one
 		if next := nextLeaders(p, s); len(next) > 0 {
 			return autopilot.RaftChanges{Leader: next[0]}
 		}
@@ -165,7 +170,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 	return changes(p.target(), voters, healthy, dead, spare, candidates)
 }
 
-// nextLeaders are the voters that could lead instead of one that is being removed.
+// nextLeaders returns the voters that could take over from a leader that is being removed.
 func nextLeaders(p *promoter, s *autopilot.State) (ids []raft.ServerID) {
 	for id, srv := range s.Servers {
 		if srv.State == autopilot.RaftVoter && srv.Health.Healthy && !p.leaving(string(id)) {
@@ -176,7 +181,7 @@ func nextLeaders(p *promoter, s *autopilot.State) (ids []raft.ServerID) {
 	return ids
 }
 
-// changes is the whole decision. target is odd.
+// changes computes the promotions and demotions. target is odd.
 func changes(target, voters, healthy int, dead, spare, candidates []raft.ServerID) autopilot.RaftChanges {
 	switch even := voters%2 == 0; {
 	case len(dead) > 0 && (even || voters > target):

@@ -8,9 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Propose commits one entry. nil means that it is committed and applied here. ErrRefused means that it was made on another state and
-// changed nothing, ErrNotLeader that it was certainly not proposed, and ErrUnknown that it may or may not be committed. Propose waits
-// for as long as this node leads, so pass a context that ends with the leadership, not with a caller's patience.
+// Propose commits one entry, and returns nil once it is committed and applied locally. ErrRefused
+// means that the entry was decided on a different state and changed nothing, ErrNotLeader that it
+// was definitely not proposed, and ErrUnknown that it may or may not be committed. Propose waits
+// for as long as this node is the leader, so pass a context that ends with the leadership, not with
+// a caller's timeout.
 func (h *Host) Propose(ctx context.Context, entry []byte) error {
 	return h.await(ctx, func() error {
 		f := h.raft.Apply(entry, 0)
@@ -25,12 +27,14 @@ func (h *Host) Propose(ctx context.Context, entry []byte) error {
 	})
 }
 
-// Barrier returns when everything committed before it is applied here. It fails where this node does not lead.
+// Barrier returns once everything committed before it has been applied locally. It fails if this
+// node is not the leader.
 func (h *Host) Barrier(ctx context.Context) error {
 	return h.await(ctx, func() error { return proposalError(h.raft.Barrier(0).Error()) })
 }
 
-// await runs one proposal beside the caller, so that the caller's context and the end of this node can end the wait.
+// await runs propose on another goroutine, so that the wait can end when ctx is done or this node
+// halts.
 func (h *Host) await(ctx context.Context, propose func() error) error {
 	h.mu.RLock()
 	if h.state != hostRunning {

@@ -131,7 +131,8 @@ func (s *faultyStore) Set(k, v []byte) error {
 
 func newFaultyStore() logstore.Backend { return &faultyStore{InmemStore: raft.NewInmemStore()} }
 
-// A full disk refuses the write and gives the lead to another node; with space again the node catches up by itself.
+// A full disk refuses the write and gives the lead to another node; with space again the node
+// catches up by itself.
 func TestFullDiskStepsDownAndGoesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -18,39 +18,40 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// QuarantineConfig is what Quarantine needs. Fields without a default are required.
+// QuarantineConfig configures Quarantine. Fields without a default are required.
 type QuarantineConfig struct {
-	Path     string // of the data directory; no process may use it
-	Damage   *logstore.DamageError
-	Network  transport.Network
-	Secrets  transport.Secrets // of the mesh
-	Logger   hclog.Logger
-	Patience time.Duration // how long a healthy quorum is looked for; default 30 s
+	Path    string // the data directory, which must not be in use
+	Damage  *logstore.DamageError
+	Network transport.Network
+	Secrets transport.Secrets // the mesh's secrets
+	Logger  hclog.Logger
+	Timeout time.Duration // how long to wait for a healthy quorum; default 30 s
 
-	step func(name string) error // for tests: an error ends the process there
+	step func(name string) error // for tests: an error simulates a crash at the step
 }
 
-// Where a process may end; see quarantine.leave.
+// Steps at which the process may crash; see quarantine.leave.
 const (
-	stepProved  = "proved"  // a quorum exists, nothing is written
-	stepLeaving = "leaving" // the id is written down that is left
+	stepProved  = "proved"  // a quorum exists; nothing is written yet
+	stepLeaving = "leaving" // the retired ID is persisted
 	stepMoved   = "moved"   // raft/ is moved aside
 )
 
-// keptDamaged is how many damaged logs are kept. They are only for a person to look at.
-const keptDamaged = 3
+// maxDamagedLogs is how many damaged logs are kept. They are only for manual inspection.
+const maxDamagedLogs = 3
 
 const (
-	quarantineAsk   = 4 * time.Second        // patience with one answer, for which a leader commits an entry
-	quarantineAgain = 500 * time.Millisecond // between two rounds of questions
+	quarantineAskTimeout    = 4 * time.Second        // for one answer, which requires the leader to commit an entry
+	quarantineRetryInterval = 500 * time.Millisecond // between rounds of questions
 )
 
-// Quarantine moves the raft/ of a damaged data directory aside, so that the next start makes another node of it, with a
-// new id, which joins its cluster as a replica (DESIGN.md 11). It does so only while the other nodes prove that a healthy
-// quorum exists without this node. Otherwise nothing is changed and the error says why; it wraps the DamageError. After
-// nil, or a crash at any moment, the node is started as always.
+// Quarantine moves aside the raft/ of a damaged data directory, so that on the next start the node
+// gets a new ID and joins its cluster as a replica (DESIGN.md 11). It does so only if the other
+// nodes prove that a healthy quorum exists without this node. Otherwise it changes nothing and
+// returns an error that gives the reason and wraps the DamageError. After success, or a crash at
+// any point, the node can be started as usual.
 func Quarantine(ctx context.Context, cfg QuarantineConfig) error {
-	setDefault(&cfg.Patience, 30*time.Second)
+	setDefault(&cfg.Timeout, 30*time.Second)
 	setDefault(&cfg.Logger, hclog.NewNullLogger())
 	if cfg.step == nil {
 		cfg.step = func(string) error { return nil }
@@ -64,7 +65,7 @@ func Quarantine(ctx context.Context, cfg QuarantineConfig) error {
 		return errors.Join(cfg.Damage, err)
 	}
 	defer lock.Close()
-	q := &quarantine{cfg: cfg, path: path, places: map[string]string{}}
+	q := &quarantine{cfg: cfg, path: path, addrs: map[string]string{}}
 	if err := q.run(ctx); err != nil {
 		return fmt.Errorf("%w; this node did not do so by itself: %w", cfg.Damage, err)
 	}
@@ -76,12 +77,12 @@ type quarantine struct {
 	path string
 	was  lineage
 
-	mu     sync.Mutex        // guards places
-	places map[string]string // the peer address of each id
+	mu    sync.Mutex        // guards addrs
+	addrs map[string]string // peer address by node ID
 }
 
 func (q *quarantine) run(ctx context.Context) error {
-	if err := q.look(); err != nil {
+	if err := q.checkLocal(); err != nil {
 		return err
 	}
 	q.cfg.Logger.Error("the data of this node is damaged; asking the other nodes whether they can do without it", "damage", q.cfg.Damage.File, "reason", q.cfg.Damage.Reason, "id", q.was.NodeID)
@@ -91,8 +92,8 @@ func (q *quarantine) run(ctx context.Context) error {
 	return q.leave()
 }
 
-// look checks what needs no other node.
-func (q *quarantine) look() error {
+// checkLocal runs the checks that need no other node.
+func (q *quarantine) checkLocal() error {
 	inside, err := filepath.Rel(filepath.Join(q.path, "raft"), q.cfg.Damage.File)
 	if err != nil || inside == ".." || strings.HasPrefix(inside, ".."+string(filepath.Separator)) {
 		return errors.New("what is damaged lies outside the directory raft, and nobody else has it")
@@ -106,16 +107,17 @@ func (q *quarantine) look() error {
 	case l.Removed:
 		return fmt.Errorf("the cluster has removed the node %s", l.NodeID)
 	}
-	maps.Copy(q.places, q.was.Peers)
-	if len(q.places) == 0 {
+	maps.Copy(q.addrs, q.was.Peers)
+	if len(q.addrs) == 0 {
 		return errors.New("it knows no other node of its cluster")
 	}
 	return nil
 }
 
-// prove asks until a leader says that the cluster holds everything without this node.
+// prove queries the peers until a leader confirms that the cluster holds everything without this
+// node.
 func (q *quarantine) prove(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, q.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, q.cfg.Timeout)
 	defer cancel()
 	dialer, err := q.cfg.Secrets.Dialer(q.cfg.Network)
 	if err != nil {
@@ -123,20 +125,20 @@ func (q *quarantine) prove(ctx context.Context) error {
 	}
 	a := transport.NewAsker(dialer, q.lookup)
 	defer a.Stop()
-	said := ""
+	lastReason := ""
 	for {
 		why := q.round(ctx, a)
 		if why == "" {
 			return nil
 		}
-		if why != said && ctx.Err() == nil {
-			said = why
+		if why != lastReason && ctx.Err() == nil {
+			lastReason = why
 			q.cfg.Logger.Warn("a healthy quorum without this node is not proved yet", "reason", why)
 		}
 		select {
-		case <-time.After(quarantineAgain):
+		case <-time.After(quarantineRetryInterval):
 		case <-ctx.Done():
-			return fmt.Errorf("a healthy quorum without it was not found within %s: %s", q.cfg.Patience, said)
+			return fmt.Errorf("a healthy quorum without it was not found within %s: %s", q.cfg.Timeout, lastReason)
 		}
 	}
 }
@@ -144,16 +146,17 @@ func (q *quarantine) prove(ctx context.Context) error {
 func (q *quarantine) lookup(id string) (string, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	addr, ok := q.places[id]
+	addr, ok := q.addrs[id]
 	return addr, ok
 }
 
-// round asks every node that is known, and learns from the answers where others are. "" means that the proof is given.
+// round queries every known node and collects further peer addresses from the answers. It returns
+// "" if the proof succeeded.
 func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string) {
-	ctx, cancel := context.WithTimeout(ctx, quarantineAsk)
+	ctx, cancel := context.WithTimeout(ctx, quarantineAskTimeout)
 	defer cancel()
 	q.mu.Lock()
-	known := slices.Collect(maps.Keys(q.places))
+	known := slices.Collect(maps.Keys(q.addrs))
 	q.mu.Unlock()
 	var wg sync.WaitGroup
 	proved, answered, refusal := false, 0, ""
@@ -172,7 +175,7 @@ func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string)
 			}
 			for id, addr := range ans.Peers {
 				if id != q.was.NodeID {
-					q.places[id] = addr
+					q.addrs[id] = addr
 				}
 			}
 		})
@@ -187,8 +190,9 @@ func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string)
 	return fmt.Sprintf("%d other nodes of the cluster answer, and none of them leads", answered)
 }
 
-// leave moves raft/ aside. A crash before the rename finds the damage again, and asks again; a crash after it finds no
-// log, which makes a new id (Dir.load); the id that was left is known from the lineage.
+// leave moves raft/ aside. After a crash before the rename, the next start finds the damage and
+// asks again. After a crash following the rename, it finds no log and generates a new ID
+// (Dir.load); the retired ID is recorded in the lineage.
 func (q *quarantine) leave() error {
 	if err := q.cfg.step(stepProved); err != nil {
 		return err
@@ -218,7 +222,7 @@ func (q *quarantine) leave() error {
 	}
 	q.cfg.Logger.Warn("the damaged log was moved aside: this node comes back as a new replica and fetches the state from the others; its blobs and logs stay",
 		"moved", to, "left-id", q.was.NodeID)
-	for len(kept) >= keptDamaged {
+	for len(kept) >= maxDamagedLogs {
 		if err := os.RemoveAll(damagedPath(q.path, kept[0])); err != nil {
 			q.cfg.Logger.Warn("an old damaged log cannot be removed", "error", err)
 		}
@@ -233,7 +237,7 @@ func damagedPath(dir string, n int) string {
 	return filepath.Join(dir, damagedPrefix+strconv.Itoa(n))
 }
 
-// damagedLogs are the numbers of the damaged logs that are kept, the oldest first.
+// damagedLogs returns the numbers of the retained damaged logs, oldest first.
 func damagedLogs(dir string) (numbers []int, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

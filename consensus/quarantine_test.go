@@ -19,8 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// flip changes one bit in the middle of a file, or where a text stands in it. An empty file (the snapshot of a machine that
-// has seen no entry yet) gets a byte.
+// flip changes one bit in the middle of a file, or where a text stands in it. An empty file (the
+// snapshot of a machine that has seen no entry yet) gets a byte.
 func flip(t testing.TB, file, text string) {
 	t.Helper()
 	raw, err := os.ReadFile(file)
@@ -62,8 +62,8 @@ func (c *diskCluster) damaged(name string) *logstore.DamageError {
 	return damage
 }
 
-func (c *diskCluster) quarantine(name string, damage *logstore.DamageError, patience time.Duration, step func(string) error) error {
-	return Quarantine(context.Background(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: c.dir(name), Damage: damage, Network: transport.TCP(), Patience: patience, step: step})
+func (c *diskCluster) quarantine(name string, damage *logstore.DamageError, timeout time.Duration, step func(string) error) error {
+	return Quarantine(context.Background(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: c.dir(name), Damage: damage, Network: transport.TCP(), Timeout: timeout, step: step})
 }
 
 // remembered waits until a node has written down where the others are.
@@ -111,8 +111,8 @@ func TestDamagedNodeComesBackAsAnother(t *testing.T) {
 	}
 }
 
-// flipSnapshots damages every snapshot that is complete; what was being written when the node was killed ends in ".tmp",
-// may be empty, and is none.
+// flipSnapshots damages every snapshot that is complete; what was being written when the node was
+// killed ends in ".tmp", may be empty, and is none.
 func flipSnapshots(t testing.TB, dir string) {
 	t.Helper()
 	states, err := filepath.Glob(filepath.Join(dir, "raft", "snapshots", "*", "state.bin"))
@@ -125,8 +125,8 @@ func flipSnapshots(t testing.TB, dir string) {
 	}
 }
 
-// comesBack damages the node that leads, lets it come back with a crash on the way, and expects that it is another voter
-// with all of the history.
+// comesBack damages the node that leads, lets it come back with a crash on the way, and expects
+// that it is another voter with all of the history.
 func comesBack(t *testing.T, c *diskCluster, damage func(testing.TB, string), crash string) {
 	c.write(0, 60)
 	victim, v := c.leader()
@@ -315,7 +315,7 @@ func TestQuarantineIsRefused(t *testing.T) {
 			}
 			before := tree(t, dir)
 			damage := &logstore.DamageError{File: filepath.Join(dir, tc.file), Reason: "of the test"}
-			err := Quarantine(t.Context(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: dir, Damage: damage, Network: transport.TCP(), Patience: time.Second})
+			err := Quarantine(t.Context(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: dir, Damage: damage, Network: transport.TCP(), Timeout: time.Second})
 			if !errors.Is(err, damage) || !strings.Contains(err.Error(), tc.want) {
 				t.Fatalf("got %v, want %q", err, tc.want)
 			}
@@ -353,8 +353,8 @@ func TestFewDamagedLogsAreKept(t *testing.T) {
 	}
 }
 
-// Only a leader can prove that the cluster does without a node, and only while a majority of all voters stores what it
-// commits and nothing answers as that node.
+// Only a leader can prove that the cluster does without a node, and only while a majority of all
+// voters stores what it commits and nothing answers as that node.
 func TestProofOfAHealthyQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

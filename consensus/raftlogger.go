@@ -13,31 +13,35 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger logs Raft's information as debugging. This package and its callers log themselves what an operator has to know.
+// raftLogger logs Raft's info messages at debug level. This package and its callers log what an
+// operator needs to know themselves.
 type raftLogger struct {
 	hclog.Logger
-	off *sync.Map // by message about an unreachable peer, its outage
+	outages *sync.Map // outage by message about an unreachable peer
 }
 
 var _ hclog.Logger = raftLogger{}
 
 func newRaftLogger(under hclog.Logger) raftLogger { return raftLogger{under, new(sync.Map)} }
 
-// elections are the messages that Raft repeats several times a second while no majority can be reached. 'coflux nodes' and the node's
-// own log tell it once.
-var elections = []string{"failed to make requestVote RPC", "Election timeout reached, restarting election"}
+// electionMessages are the messages that Raft repeats several times a second while no majority is
+// reachable. 'coflux nodes' and the node's own log report that once.
+var electionMessages = []string{"failed to make requestVote RPC", "Election timeout reached, restarting election"}
 
-// unreachable are the messages that Raft repeats several times a second about a peer that is off. One in unreachableEvery is enough, and none while the peer
-// may only have been started again.
-var unreachable = []string{"failed to heartbeat to", "failed to appendEntries to"}
+// unreachableMessages are the messages that Raft repeats several times a second about a peer that
+// is down. One per unreachableEvery is enough, and none is logged while the peer may only be
+// restarting.
+var unreachableMessages = []string{"failed to heartbeat to", "failed to appendEntries to"}
 
-// firstElection tells whether a message is about an election by a node that has known no leader. That is how every mesh starts.
+// firstElection reports whether a message is about an election by a node that has never had a
+// leader, which is how every mesh starts.
 func firstElection(msg string, args []any) bool {
 	return msg == "heartbeat timeout reached, starting election" && len(args) > 0 && fmt.Sprint(args[len(args)-1]) == ""
 }
 
-// undecoded is the message of the transport about a request that does not arrive. Usually a node has just stopped, and its connections end.
-const undecoded = "failed to decode incoming command"
+// decodeFailedMessage is the transport's message about a request that did not arrive. Usually a
+// node has just stopped and its connections are closing.
+const decodeFailedMessage = "failed to decode incoming command"
 
 func disconnected(arg any) bool {
 	err, ok := arg.(error)
@@ -46,7 +50,7 @@ func disconnected(arg any) bool {
 
 const unreachableFirst, unreachableEvery = 10 * time.Second, time.Minute
 
-// outage says when a peer last did not answer, and when that is to be logged next.
+// outage records when a peer last failed to answer, and when that is next to be logged.
 type outage struct{ seen, next time.Time }
 
 func (l raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
@@ -55,16 +59,17 @@ func (l raftLogger) Warn(msg string, args ...any)  { l.Log(hclog.Warn, msg, args
 func (l raftLogger) Info(msg string, args ...any) { l.Logger.Debug(msg, args...) }
 
 func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level == hclog.Info || firstElection(msg, args) || msg == undecoded && slices.ContainsFunc(args, disconnected) || slices.Contains(elections, msg) || slices.Contains(unreachable, msg) && l.again(msg, args) {
+	if level == hclog.Info || firstElection(msg, args) || msg == decodeFailedMessage && slices.ContainsFunc(args, disconnected) || slices.Contains(electionMessages, msg) || slices.Contains(unreachableMessages, msg) && l.suppress(msg, args) {
 		level = hclog.Debug
 	}
 	l.Logger.Log(level, msg, args...)
 }
 
-// again tells whether a message about a peer, the first of the values, is not to be logged now.
-func (l raftLogger) again(msg string, args []any) bool {
+// suppress reports whether a message about a peer, which is the first value in args, should not be
+// logged now.
+func (l raftLogger) suppress(msg string, args []any) bool {
 	key, now := msg+" "+fmt.Sprint(args[:min(len(args), 2)]...), time.Now()
-	known, _ := l.off.Load(key)
+	known, _ := l.outages.Load(key)
 	o, _ := known.(outage)
 	if now.Sub(o.seen) > unreachableEvery {
 		o.next = now.Add(unreachableFirst)
@@ -74,12 +79,16 @@ func (l raftLogger) again(msg string, args []any) bool {
 		o.next = now.Add(unreachableEvery)
 	}
 	o.seen = now
-	l.off.Store(key, o)
+	l.outages.Store(key, o)
 	return !due
 }
 
-func (l raftLogger) With(args ...any) hclog.Logger  { return raftLogger{l.Logger.With(args...), l.off} }
-func (l raftLogger) Named(name string) hclog.Logger { return raftLogger{l.Logger.Named(name), l.off} }
+func (l raftLogger) With(args ...any) hclog.Logger {
+	return raftLogger{l.Logger.With(args...), l.outages}
+}
+func (l raftLogger) Named(name string) hclog.Logger {
+	return raftLogger{l.Logger.Named(name), l.outages}
+}
 func (l raftLogger) ResetNamed(name string) hclog.Logger {
-	return raftLogger{l.Logger.ResetNamed(name), l.off}
+	return raftLogger{l.Logger.ResetNamed(name), l.outages}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A peer that is off is told of once a minute, and each by itself. One that was started again is not told of.
+// A peer that is off is told of once a minute, and each by itself. One that was started again is
+// not told of.
 func TestUnreachablePeersAreToldOfSeldom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +47,7 @@ func TestEndedConnectionsAreNoErrors(t *testing.T) {
 		errors.New("unknown rpc type 71"):                                             true,
 	} {
 		var out bytes.Buffer
-		newRaftLogger(hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Info})).Error(undecoded, "error", err)
+		newRaftLogger(hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Info})).Error(decodeFailedMessage, "error", err)
 		if got := out.Len() > 0; got != told {
 			t.Errorf("%v: logged %v, want %v", err, got, told)
 		}

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// A node whose log is damaged comes back with a replacement for its id (quarantine.go), and the old id would stay a voter that never
-// answers. Therefore each status lists the ids that the node had before, and the leader has them removed. Because the leader asks for the
-// status again and again, the list cannot get lost, and every new leader learns it.
+// A node with a damaged log rejoins with a new ID (quarantine.go), and the old ID would remain a
+// voter that never answers. Each status therefore lists the node's previous IDs, and the leader
+// removes them. Because the leader polls the status, the list cannot get lost, and every new leader
+// receives it.
 
-// takeReplies evaluates one round of replies. nil means that the server did not answer.
-func (m *membership) takeReplies(ctx context.Context, replies map[string]*status) {
-	m.noteReplies(replies)
+// handleReplies processes one round of replies. A nil status means that the server did not answer.
+func (m *membership) handleReplies(ctx context.Context, replies map[string]*status) {
+	m.recordReplies(replies)
 	servers := m.h.Servers()
 	for _, by := range slices.Sorted(maps.Keys(replies)) {
 		st := replies[by]
@@ -27,8 +28,8 @@ func (m *membership) takeReplies(ctx context.Context, replies map[string]*status
 	}
 }
 
-// noteReplies remembers which servers have answered.
-func (m *membership) noteReplies(replies map[string]*status) {
+// recordReplies records which servers have answered.
+func (m *membership) recordReplies(replies map[string]*status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.heard == nil {
@@ -39,14 +40,14 @@ func (m *membership) noteReplies(replies map[string]*status) {
 	}
 }
 
-// isReplaced tells whether the leader may believe that by is the replacement for old: both ids belong to nodes of one name, and no node
-// answers under the old one.
+// isReplaced reports whether the leader may accept by as the replacement for old: both IDs belong
+// to nodes with the same name, and no node answers under the old ID.
 func (m *membership) isReplaced(ctx context.Context, old, by string, replies map[string]*status) bool {
 	if old == m.h.id || old == by || m.h.cfg.Removed(old) || !m.h.cfg.SameNode(old, by) {
 		return false
 	}
 	st, asked := replies[old]
-	if !asked { // gossip does not see it
+	if !asked { // gossip does not report it
 		a, err := m.h.ask(ctx, old, question{Kind: askStatus, Cluster: m.h.ClusterID()})
 		if err == nil {
 			st = a.Status

@@ -21,7 +21,7 @@ func (c *testCluster) replacement(name string, former ...string) *testNode {
 }
 
 // watchVoters fails when there are ever fewer voters than least, until the test ends it.
-func (c *testCluster) watchVoters(least int) (stop func()) {
+func (c *testCluster) watchVoters(minimum int) (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -30,7 +30,7 @@ func (c *testCluster) watchVoters(least int) (stop func()) {
 			nodes := slices.Clone(c.nodes)
 			c.mu.Unlock()
 			for _, n := range nodes {
-				if _, _, leads := n.host.Leader(); leads && len(n.host.voterIDs()) < least {
+				if _, _, leads := n.host.Leader(); leads && len(n.host.voterIDs()) < minimum {
 					c.t.Errorf("%s leads %d voters", n.name, len(n.host.voterIDs()))
 				}
 			}
@@ -58,7 +58,8 @@ func (c *testCluster) isRemoved(id string) bool {
 	return c.removed[id]
 }
 
-// An id that was given up leaves at once, the new one votes in its place, and the old one never comes back.
+// An id that was given up leaves at once, the new one votes in its place, and the old one never
+// comes back.
 func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -139,8 +140,9 @@ func TestClaimOfANodeThatGossipLost(t *testing.T) {
 	})
 }
 
-// Nodes give their ids up, one after the other, while leaders are killed at every moment: acknowledged writes stay, the
-// voters are never fewer than two, and in the end only the replacements are left.
+// Nodes give their ids up, one after the other, while leaders are killed at every moment:
+// acknowledged writes stay, the voters are never fewer than two, and in the end only the
+// replacements are left.
 func TestChurnOfIdentities(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(2) {

@@ -12,17 +12,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The replay check (DESIGN.md 6): a log may only be used if it holds everything that was ever seen of its node. When the log is
-// opened it is compared with the node's own record, which needs no other node. After that the node is a passive voter until
-// the other voters have told what they saw of it.
+// The replay check (DESIGN.md 6): a log may be used only if it holds all progress ever observed for
+// its node. When the log is opened, it is compared with the node's own record, which needs no other
+// node. The node then remains a passive voter until the other voters have reported the progress
+// they observed for it.
 
-// The log itself names its node, and the last start that took part in Raft with it.
+// The log stores the ID of its node, and of the last boot that used it to participate in Raft.
 var (
 	keyNode = []byte("CofluxNode")
 	keyBoot = []byte("CofluxBoot")
 )
 
-// claimLog binds a new log to this node's id, and refuses every log but the one that this id has always had.
+// claimLog binds a new log to this node's ID, and refuses any log other than the one that this ID
+// has always had.
 func (h *Host) claimLog() error {
 	owner, err := h.store.Get(keyNode)
 	if err != nil && err.Error() != "not found" {
@@ -37,10 +39,11 @@ func (h *Host) claimLog() error {
 		return &logstore.DamageError{File: h.store.File(), Reason: fmt.Sprintf("it is the log of the node %s, not of %s", owner, h.id)}
 	}
 	if first {
-		// The owner comes first: once this start is noted outside the log, a log without an owner counts as made anew.
+		// Write the owner first: once this boot is recorded outside the log, a log without an owner
+		// counts as recreated.
 		err := h.store.Set(keyNode, []byte(h.id))
 		if err == nil {
-			err = h.takePart()
+			err = h.recordBoot()
 		}
 		if err != nil {
 			return fmt.Errorf("write to %s: %w", h.store.File(), err)
@@ -52,7 +55,7 @@ func (h *Host) claimLog() error {
 	return h.checkLog()
 }
 
-// stored is how far the log on the disk is.
+// stored returns the progress of the on-disk log.
 func (h *Host) stored() (p progress, err error) {
 	last, err := h.store.LastIndex()
 	if err != nil {
@@ -84,7 +87,8 @@ func (h *Host) stored() (p progress, err error) {
 	return p, nil
 }
 
-// checkLog compares the log as it was found with the most that was ever seen of this node.
+// checkLog compares the log, as it was when opened, with the furthest progress ever observed for
+// this node.
 func (h *Host) checkLog() error {
 	if why := h.found.lacks(h.seen.of(h.id)); why != "" {
 		return &logstore.DamageError{File: h.store.File(), Reason: "it lacks what this node once had: " + why}
@@ -92,39 +96,42 @@ func (h *Host) checkLog() error {
 	return nil
 }
 
-// takePart notes this start in the log and then outside it, before any other node can learn of it. So the log never lacks it.
-func (h *Host) takePart() error {
+// recordBoot records this boot in the log and then outside it, before any other node can observe
+// it. The log therefore never lacks it.
+func (h *Host) recordBoot() error {
 	boot := h.cfg.Dir.Identity().Boot
 	if err := h.store.Set(keyBoot, []byte(boot)); err != nil {
 		return err
 	}
-	return h.seen.note(map[string]progress{h.id: {Boot: boot}}, true)
+	return h.seen.record(map[string]progress{h.id: {Boot: boot}}, true)
 }
 
-// replayGrace is how long a node that starts waits for the answers of further voters, once as many have answered as it needs to
-// decide anything at all.
+// replayGrace is how long a starting node waits for further voters to answer, once enough have
+// answered for it to decide anything at all.
 const replayGrace = time.Second
 
-// becomeActive lets this node vote: at once when it has no log, or when it is the only voter; otherwise when the other voters have
-// told what they saw of it and its log lacks nothing of that.
+// becomeActive lets this node vote. It does so immediately if the node has no log or is the only
+// voter, and otherwise once the other voters have reported the progress they observed for it and
+// its log lacks none of that.
 func (h *Host) becomeActive() {
-	if h.raft.LastIndex() > 0 && len(h.otherVoters()) > 0 && (!h.passReplayCheck() || !h.meetSuccessor()) {
+	if h.raft.LastIndex() > 0 && len(h.otherVoters()) > 0 && (!h.passReplayCheck() || !h.checkSuccessor()) {
 		return
 	}
-	if err := h.takePart(); err != nil {
+	if err := h.recordBoot(); err != nil {
 		h.halt(&logstore.HaltError{What: "it can not write down that it takes part", Err: err})
 		return
 	}
 	h.stream.Activate()
 }
 
-// passReplayCheck asks until it is known that this node lacks nothing. It returns false when the host ends before that, or halts
-// because something is lacking. The answers of a majority of the others are enough. After replayGrace, as many are enough as make a quorum
-// together with this node: with fewer, its vote decides nothing, so waiting costs no availability, and two of three start without the
-// third.
+// passReplayCheck queries the peers until this node's log is known to be complete. It returns false
+// if the host stops first, or halts because the log lacks something. Answers from a majority of the
+// other voters are enough. After replayGrace, it is enough that the answering voters form a quorum
+// together with this node. With fewer, its vote decides nothing, so waiting costs no availability,
+// and two of three nodes can start without the third.
 func (h *Host) passReplayCheck() bool {
 	replies := replyCount{self: h.id, voters: h.voterIDs(), at: h.found.logEnd, from: map[string]bool{}}
-	var enough time.Time // since when
+	var quorumSince time.Time // when enough voters for a quorum had answered
 	ticker := time.NewTicker(h.cfg.scaled(tick) / 10)
 	defer ticker.Stop()
 	for {
@@ -140,10 +147,10 @@ func (h *Host) passReplayCheck() bool {
 			return true
 		}
 		if quorum := (others+1)/2 + 1; some >= max(1, quorum-1) {
-			if enough.IsZero() {
-				enough = time.Now()
+			if quorumSince.IsZero() {
+				quorumSince = time.Now()
 			}
-			if time.Since(enough) >= h.cfg.scaled(replayGrace) {
+			if time.Since(quorumSince) >= h.cfg.scaled(replayGrace) {
 				h.cfg.Logger.Warn("takes part although not all voters have told what they saw of this node", "heard", some, "of", others)
 				return true
 			}
@@ -156,18 +163,19 @@ func (h *Host) passReplayCheck() bool {
 	}
 }
 
-// rejectLog halts a node whose log lacks something that a peer saw of it. The peer's progress becomes the node's own record first, so
-// the next start does not depend on the peers that answer then.
+// rejectLog halts a node whose log is behind the progress that a peer observed for it. It first
+// saves that progress as the node's own record, so the next start does not depend on which peers
+// answer.
 func (h *Host) rejectLog(peer string, seen progress) {
 	h.cfg.Logger.Error("another node has seen more of this node than its log holds: the log was put back from a copy, or its disk lost what it had stored", "node", peer)
-	if err := h.seen.note(map[string]progress{h.id: seen}, true); err != nil {
+	if err := h.seen.record(map[string]progress{h.id: seen}, true); err != nil {
 		h.cfg.Logger.Warn("that the log is too old was not written down", "error", err)
 	}
 	h.halt(h.checkLog())
 }
 
-// replayPeers are the other voters of this node's configuration and all other live nodes of its cluster: while it was away
-// all of the former may have been replaced.
+// replayPeers returns the other voters in this node's configuration and all other live nodes of its
+// cluster, because all of those voters may have been replaced while it was down.
 func (h *Host) replayPeers() []string {
 	ids := h.otherVoters()
 	for _, m := range h.cfg.Members() {
@@ -178,11 +186,12 @@ func (h *Host) replayPeers() []string {
 	return ids
 }
 
-// replyCount counts the voters that have answered. The newest log among the answers says which servers vote.
+// replyCount counts the voters that have answered. The most up-to-date log among the answers
+// determines which servers are voters.
 type replyCount struct {
 	self   string
 	voters []string
-	at     logEnd // of the log that says so
+	at     logEnd // end of the log that voters came from
 	from   map[string]bool
 }
 
@@ -193,7 +202,7 @@ func (c *replyCount) add(id string, a answer) {
 	}
 }
 
-// count is how many of the other voters have answered, and how many there are.
+// count returns how many of the other voters have answered, and how many there are.
 func (c *replyCount) count() (some, others int) {
 	for _, id := range c.voters {
 		if id == c.self {
@@ -211,8 +220,8 @@ func (h *Host) otherVoters() []string {
 	return slices.DeleteFunc(h.voterIDs(), func(id string) bool { return id == h.id })
 }
 
-// askAll asks servers in parallel for one tick and returns the answers of those that belong to the cluster. An older server that does not
-// know the question counts as one that has answered.
+// askAll queries servers concurrently for one tick and returns the answers of those that belong to
+// the cluster. An older server that does not support the question counts as having answered.
 func (h *Host) askAll(ids []string, q question) map[string]answer {
 	q.Cluster = h.ClusterID()
 	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.scaled(tick))

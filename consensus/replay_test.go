@@ -49,7 +49,7 @@ func TestProgressTable(t *testing.T) {
 		table := newProgressTable(d)
 		step := func(saw, live, kept progress, force bool) {
 			t.Helper()
-			if err := table.note(map[string]progress{"x": saw}, force); err != nil {
+			if err := table.record(map[string]progress{"x": saw}, force); err != nil {
 				t.Fatal(err)
 			}
 			var l lineage
@@ -67,7 +67,7 @@ func TestProgressTable(t *testing.T) {
 		step(first, first, first, false)
 		step(at("b0", 1, 1, 99), first, first, false)
 		step(longer, longer, first, false)
-		time.Sleep(keepProgressEvery)
+		time.Sleep(progressSaveInterval)
 		step(at("b1", 2, 2, 11), longer, longer, false)
 		step(at("b1", 3, 2, 12), at("b1", 3, 2, 12), at("b1", 3, 2, 12), false)
 		step(longest, longest, longest, true)
@@ -76,8 +76,9 @@ func TestProgressTable(t *testing.T) {
 	})
 }
 
-// rolledBack makes a cluster of three with 30 entries of which n2's directory knows the first ten, because it was put back from a
-// copy after n1 had seen it live on. All nodes are down. It returns n2's id, and where the ends of nodes that halt arrive.
+// rolledBack makes a cluster of three with 30 entries of which n2's directory knows the first ten,
+// because it was put back from a copy after n1 had seen it live on. All nodes are down. It returns
+// n2's id, and where the ends of nodes that halt arrive.
 func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
 	halts = make(chan error, 3)
 	c = newDiskCluster(t, 3, tunedDisk(func(cfg *Config) { cfg.Fatal = func(err error) { halts <- err } }))
@@ -119,7 +120,8 @@ func awaitDamage(t *testing.T, halts chan error) *logstore.DamageError {
 	return damage
 }
 
-// A voter that was put back must not elect, with one that was down, a leader without what a majority had stored.
+// A voter that was put back must not elect, with one that was down, a leader without what a
+// majority had stored.
 func TestRolledBackVoterTakesNoPart(t *testing.T) {
 	t.Parallel()
 	c, old, halts := rolledBack(t)
@@ -147,8 +149,8 @@ func TestRolledBackVoterTakesNoPart(t *testing.T) {
 	}
 }
 
-// With one of three voters gone the other two start again together, without it; until then the first neither asks for
-// votes nor gives any.
+// With one of three voters gone the other two start again together, without it; until then the
+// first neither asks for votes nor gives any.
 func TestTwoOfThreeBecomeActive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -184,7 +186,8 @@ func TestTwoOfThreeBecomeActive(t *testing.T) {
 	})
 }
 
-// A node that was away while all other voters that it knows were replaced hears those that vote now.
+// A node that was away while all other voters that it knows were replaced hears those that vote
+// now.
 func TestBecomesActiveAmongStrangers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -223,7 +226,8 @@ func TestPassiveVoterConfirmsNothing(t *testing.T) {
 	}
 }
 
-// A voter that waits for others to answer, for however long, does not collect the calls of the one that is there.
+// A voter that waits for others to answer, for however long, does not collect the calls of the one
+// that is there.
 func TestPassiveVoterKeepsFewConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

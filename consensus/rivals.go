@@ -5,12 +5,13 @@ import "slices"
 // Rival is a live node of an older cluster with the same secret.
 type Rival struct {
 	Cluster, Node string
-	Voters        int // of that cluster
+	Voters        int // number of voters in that cluster
 }
 
-// Rival finds a node of an older cluster. A node that lost its data directory and is started with its first command line creates a
-// second cluster, and both would take runs (DESIGN.md 7). So this node looks for rivals while it is alone in a cluster that it created.
-// The ids of clusters sort by their time of birth, so only the younger of two clusters gives way.
+// Rival returns a live node of an older cluster, if there is one. A node that has lost its data
+// directory and is started with its original command line creates a second cluster, and both would
+// accept runs (DESIGN.md 7). So this node checks for rivals while it is alone in a cluster that it
+// created. Cluster IDs sort by creation time, so only the younger of two clusters yields.
 func (h *Host) Rival() (Rival, bool) {
 	l := h.cfg.Dir.current()
 	if !l.Held || l.Promise != (promise{ClusterID: l.ClusterID, Owner: h.id}) || len(h.Servers()) != 1 {
@@ -20,7 +21,7 @@ func (h *Host) Rival() (Rival, bool) {
 		if m.ID == h.id || !m.HasState || m.ClusterID == "" || m.ClusterID >= l.ClusterID {
 			continue
 		}
-		// Gossip may be late, so this asks the node itself.
+		// Gossip may be stale, so query the node directly.
 		if a, err := h.askOnce(m.ID, question{Kind: askSeen, Cluster: l.ClusterID}); err == nil && a.Cluster == m.ClusterID {
 			return Rival{Cluster: a.Cluster, Node: m.ID, Voters: len(a.Voters)}, true
 		}
@@ -28,7 +29,8 @@ func (h *Host) Rival() (Rival, bool) {
 	return Rival{}, false
 }
 
-// SeesState tells whether a live node belongs to a cluster already: then none is created.
+// SeesState reports whether another live node already belongs to a cluster, in which case no
+// cluster is created.
 func (h *Host) SeesState() bool {
 	return slices.ContainsFunc(h.cfg.Members(), func(m MemberInfo) bool { return m.HasState && m.ID != h.id })
 }

@@ -25,8 +25,8 @@ func (m *olderMachine) Restore(r io.Reader) error {
 	return m.listMachine.Restore(r)
 }
 
-// TestOlderProgramStopsAndDamagesNothing: a snapshot that the program does not understand is not a damaged one. Raft would
-// silently take the snapshot before it.
+// TestOlderProgramStopsAndDamagesNothing: a snapshot that the program does not understand is not a
+// damaged one. Raft would silently take the snapshot before it.
 func TestOlderProgramStopsAndDamagesNothing(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")

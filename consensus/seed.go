@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Seed makes a data directory, which must be new, of a node that is the only voter of a cluster of its own and holds the state that is
-// given: as if it had applied one entry, in term 1. The state is a snapshot as a Machine gives and takes them.
+// Seed initializes a data directory, which must be new, for a node that is the only voter of its
+// own cluster and holds the given state, as if it had applied one entry in term 1. The state is a
+// snapshot in the format that a Machine writes and restores.
 func Seed(path string, state io.WriterTo, logger hclog.Logger) (err error) {
 	dir, err := OpenDir(path)
 	if err != nil {
@@ -29,7 +30,7 @@ func Seed(path string, state io.WriterTo, logger hclog.Logger) (err error) {
 	if err := h.store.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		return fmt.Errorf("write to %s: %w", h.store.File(), err)
 	}
-	_, peers := raft.NewInmemTransport(raft.ServerAddress(h.id)) // writes addresses for versions of raft that we are not
+	_, peers := raft.NewInmemTransport(raft.ServerAddress(h.id)) // only encodes addresses for other versions of raft
 	sink, err := h.snaps.Create(1, 1, 1, h.onlySelf(), 1, peers)
 	if err == nil {
 		err = (&fsmSnapshot{frozen: state, of: &fsm{}}).Persist(sink)

@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A directory that was seeded starts alone with the state, which others that join receive; a restart changes nothing.
+// A directory that was seeded starts alone with the state, which others that join receive; a
+// restart changes nothing.
 func TestASeededClusterGoesOn(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)

@@ -7,11 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that starts reads its newest snapshot and applies all later entries again. A snapshot is taken when these amount to a
-// quarter of the last one, and at least to Config.SnapshotBytes. So a start takes little longer than reading the snapshot, and neither a
-// large state nor a small one is written again after every few entries. BenchmarkRestart in node measures a start.
+// On startup a node reads its latest snapshot and replays all later entries. A snapshot is taken
+// when those entries amount to a quarter of the last snapshot's size, and to at least
+// Config.SnapshotBytes. Startup therefore takes little longer than reading the snapshot, and
+// neither a large nor a small state is rewritten after every few entries. BenchmarkRestart in node
+// measures startup.
 
-// takeSnapshots runs while the host does.
+// takeSnapshots takes snapshots as needed while the host is running.
 func (h *Host) takeSnapshots() {
 	ticker := time.NewTicker(h.cfg.SnapshotInterval)
 	defer ticker.Stop()
@@ -27,7 +29,8 @@ func (h *Host) takeSnapshots() {
 	}
 }
 
-// lastSnapshot spares the next start what was applied since the last one. A few entries are not worth it.
+// lastSnapshot takes a final snapshot, so that the next start need not replay the entries since the
+// previous one. It is skipped if there are only a few.
 func (h *Host) lastSnapshot() {
 	if h.fsm.since.Load() >= h.cfg.SnapshotBytes/16 {
 		h.snapshot()

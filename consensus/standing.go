@@ -9,25 +9,27 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
-// Standing is how the servers of the configuration are, as the leader sees them.
+// Standing describes the health of the servers in the configuration, as seen by the leader.
 type Standing struct {
-	Servers []ServerStanding // by id
-	Target  int              // how many voters there should be; odd
+	Servers []ServerStanding // sorted by ID
+	Target  int              // desired number of voters; odd
 }
 
-// ServerStanding is how one server is.
+// ServerStanding describes the health of one server.
 type ServerStanding struct {
 	ID                     string
 	Voter, Leader, Leaving bool
-	Alive                  bool // gossip sees it, though it may have far to catch up
+	Alive                  bool // gossip reports it, though it may be far behind
 	Healthy                bool
 	Heard                  bool          // it has answered this leader
-	For                    time.Duration // how long it has been healthy, or has not been
-	// Due is how long it takes until the leader may replace a voter that is not healthy, or may let a replica vote.
+	For                    time.Duration // how long it has been healthy or unhealthy
+	// Due is the time remaining until the leader may replace an unhealthy voter or promote a
+	// replica.
 	Due time.Duration
 }
 
-// Standing returns how the servers are; false when this node does not lead or has not asked them yet.
+// Standing returns the health of the servers. The result is false if this node is not the leader or
+// has not queried them yet.
 func (h *Host) Standing() (Standing, bool) {
 	if _, leads := h.leadingTerm(); !leads {
 		return Standing{}, false
@@ -46,7 +48,8 @@ func (h *Host) Standing() (Standing, bool) {
 	return out, m.heard != nil
 }
 
-// standing says of the servers of the present configuration what autopilot has last heard of them, in the promoter's terms.
+// standing combines the servers of the current configuration with autopilot's latest state for
+// them, using the promoter's rules.
 func (p *promoter) standing(c *autopilot.Config, servers []Server, s *autopilot.State) Standing {
 	out := Standing{Target: p.target()}
 	now, stable := p.now(), p.stableFor(c, s)
@@ -68,7 +71,7 @@ func (p *promoter) standing(c *autopilot.Config, servers []Server, s *autopilot.
 	return out
 }
 
-// Voters counts the voters, and those of them that are healthy.
+// Voters returns the number of voters and how many of them are healthy.
 func (s Standing) Voters() (all, healthy int) {
 	for _, srv := range s.Servers {
 		if srv.Voter {
@@ -81,23 +84,23 @@ func (s Standing) Voters() (all, healthy int) {
 	return all, healthy
 }
 
-// Parting is what stands between a server and its removal.
-type Parting int
+// RemovalStatus describes what, if anything, blocks the removal of a server.
+type RemovalStatus int
 
 const (
-	// MayGo means that the others can do without it.
-	MayGo Parting = iota
+	// Removable means that the other servers do not need it.
+	Removable RemovalStatus = iota
 	// AwaitsReplacement means that a replica will vote in its place.
 	AwaitsReplacement
 	// AwaitsMajority means that the other voters would have no healthy majority.
 	AwaitsMajority
 )
 
-// Without tells whether the configuration can do without a server.
-func (s Standing) Without(id string) Parting {
+// Without reports whether the server can be removed from the configuration, or what blocks that.
+func (s Standing) Without(id string) RemovalStatus {
 	i := slices.IndexFunc(s.Servers, func(srv ServerStanding) bool { return srv.ID == id })
 	if i < 0 || !s.Servers[i].Voter {
-		return MayGo
+		return Removable
 	}
 	if slices.ContainsFunc(s.Servers, func(srv ServerStanding) bool { return !srv.Voter && !srv.Leaving && srv.Alive }) {
 		return AwaitsReplacement
@@ -107,12 +110,12 @@ func (s Standing) Without(id string) Parting {
 	case !s.majorityWithout(id):
 		return AwaitsMajority
 	case voters%2 == 0 || s.Servers[i].Leader:
-		return AwaitsReplacement // it has been replaced already, and is about to vote no more
+		return AwaitsReplacement // already replaced, and about to be demoted
 	}
-	return MayGo
+	return Removable
 }
 
-// majorityWithout tells whether the other voters would be a healthy majority by themselves.
+// majorityWithout reports whether a majority of the voters other than id is healthy.
 func (s Standing) majorityWithout(id string) bool {
 	others, healthy := 0, 0
 	for _, srv := range s.Servers {

@@ -11,24 +11,24 @@ import (
 func TestWhatARemovalWaitsFor(t *testing.T) {
 	t.Parallel()
 	// Capitals are voters, * leads, ! does not answer, ~ is behind, - is being removed.
-	for servers, want := range map[string]Parting{
-		"A* B C x-":      MayGo, // votes no more
+	for servers, want := range map[string]RemovalStatus{
+		"A* B C x-":      Removable, // votes no more
 		"A* B C X- d":    AwaitsReplacement,
 		"A* B C X-! d":   AwaitsReplacement,
-		"A* B C D X-":    MayGo,
+		"A* B C D X-":    Removable,
 		"A* B C X-":      AwaitsReplacement, // of four, one is about to go
-		"A* B X-":        MayGo,
-		"A* B X-!":       MayGo,
+		"A* B X-":        Removable,
+		"A* B X-!":       Removable,
 		"A* B! X-":       AwaitsMajority,
 		"A* B! X- d":     AwaitsReplacement,
 		"A* B! X- d-":    AwaitsMajority,
-		"A* B X- d!":     MayGo, // one that does not answer is no replacement
+		"A* B X- d!":     Removable, // one that does not answer is no replacement
 		"A* B X- d~":     AwaitsReplacement,
 		"X*-":            AwaitsMajority,
 		"X*- b":          AwaitsReplacement,
 		"X*- B":          AwaitsReplacement,
 		"X*- B C":        AwaitsReplacement, // hands the lead over first
-		"A* B C D! X-":   MayGo,
+		"A* B C D! X-":   Removable,
 		"A* B C! D! X-":  AwaitsMajority,
 		"A* B C! D! X-!": AwaitsMajority,
 	} {
@@ -51,8 +51,8 @@ func (c *testCluster) leave(ids ...string) {
 	}
 }
 
-// A voter that a person has removed is replaced without waiting for its silence, dead or alive, leader or not, and there are
-// never fewer voters than before.
+// A voter that a person has removed is replaced without waiting for its silence, dead or alive,
+// leader or not, and there are never fewer voters than before.
 func TestLeavingVoterIsReplacedAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, which := range map[string]func(c *testCluster) (leaves *testNode, dead bool){
@@ -76,7 +76,7 @@ func TestLeavingVoterIsReplacedAtOnce(t *testing.T) {
 				eventually(t, "the replacement", time.Minute, func() bool {
 					return slices.Contains(c.voterNames(), "n3") && !slices.Contains(c.voterNames(), leaves.name)
 				})
-				if s, _ := c.leader().host.Standing(); s.Without(leaves.name) != MayGo || c.voterCount() != 3 {
+				if s, _ := c.leader().host.Standing(); s.Without(leaves.name) != Removable || c.voterCount() != 3 {
 					t.Fatalf("it may not go: %+v", s)
 				}
 				c.write("b")
@@ -104,7 +104,8 @@ func TestOnlyVoterIsReplaced(t *testing.T) {
 	})
 }
 
-// Machines are replaced one after the other as fast as they leave: there is a majority at each moment.
+// Machines are replaced one after the other as fast as they leave: there is a majority at each
+// moment.
 func TestReplaceAllOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -119,7 +120,7 @@ func TestReplaceAllOneAfterTheOther(t *testing.T) {
 			c.leave(old.name)
 			eventually(t, "it may go", time.Minute, func() bool {
 				s, ok := c.leader().host.Standing()
-				return ok && len(s.Servers) == 4 && s.Without(old.name) == MayGo
+				return ok && len(s.Servers) == 4 && s.Without(old.name) == Removable
 			})
 			c.mu.Lock()
 			c.removed[old.name] = true

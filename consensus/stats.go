@@ -7,18 +7,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Stats is how this node's log stands.
+// Stats describes this node's log.
 type Stats struct {
 	Term          uint64
-	FirstIndex    uint64 // of Raft's log, not the product's index
+	FirstIndex    uint64 // an index of Raft's log, not the application's index
 	LastIndex     uint64
-	SnapshotIndex uint64        // what the newest snapshot reaches
-	Applied       uint64        // the product's index
-	LogBytes      int64         // on the disk
-	Contact       time.Duration // since the leader was last heard: 0 on the leader, -1 when never
+	SnapshotIndex uint64        // last index in the latest snapshot
+	Applied       uint64        // the application's index
+	LogBytes      int64         // size on disk
+	Contact       time.Duration // since the last contact with the leader: 0 on the leader, -1 if never
 }
 
-// Stats returns zeroes before Start.
+// Stats returns statistics about the log. They are zero before Start.
 func (h *Host) Stats() Stats {
 	r, ok := h.running()
 	if !ok {
@@ -30,11 +30,12 @@ func (h *Host) Stats() Stats {
 	return s
 }
 
-// AppendTime returns how long an append to this node's log typically takes, 0 while that is not known, and how many appends
-// there were since the start.
+// AppendTime returns the typical latency of an append to this node's log, or 0 if it is not yet
+// known, and the number of appends since startup.
 func (h *Host) AppendTime() (typical time.Duration, count uint64) { return h.store.AppendTime() }
 
-// Contact is how long ago the leader was last heard: 0 on the leader, -1 when never.
+// Contact returns the time since the last contact with the leader: 0 on the leader, and -1 if there
+// has been none.
 func (h *Host) Contact() time.Duration {
 	r, ok := h.running()
 	if !ok {
@@ -54,7 +55,7 @@ func contact(r *raft.Raft) time.Duration {
 	return time.Since(last)
 }
 
-// lastEntry is the last one in the log, or in the newest snapshot where that reaches further.
+// lastEntry returns the last entry of the log, or of the latest snapshot if that is further ahead.
 func lastEntry(r *raft.Raft) logEnd {
 	stats := r.Stats()
 	number := func(name string) uint64 {
@@ -68,7 +69,7 @@ func lastEntry(r *raft.Raft) logEnd {
 	return end
 }
 
-// status is what other nodes are told of this one's log.
+// status returns the status that this node reports to other nodes.
 func (h *Host) status() *status {
 	s := &status{Passive: h.stream.Passive(), Boot: h.cfg.Dir.Identity().Boot, HasState: h.HasState(), Contact: -1, Former: h.cfg.Dir.Former()}
 	r, ok := h.running()

@@ -12,17 +12,19 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A cluster that lost its majority for good goes on as a successor: a new cluster with the state that one of its nodes holds. The
-// new cluster id keeps both apart: if the others were merely unreachable, they still form the old cluster, and neither of the two
-// believes a message of the other.
+// A cluster that has permanently lost its majority continues as a successor: a new cluster with the
+// state of one of its nodes. The new cluster ID keeps the two apart. If the other nodes were merely
+// unreachable, they still form the old cluster, and neither cluster accepts the other's messages.
 
-// successorDir is where the state of a successor is made, inside the data directory of its first voter.
+// successorDir is the directory in which a successor's state is built, inside the data directory of
+// its first voter.
 const successorDir = "successor"
 
-// Succeed makes the node of the directory the only voter of a new cluster with the given state. What lies beside raft/ stays. It
-// returns the directory to which the old raft/ was moved.
+// Succeed makes the directory's node the only voter of a new cluster with the given state. Files
+// outside raft/ are kept. It returns the directory to which the old raft/ was moved.
 //
-// The new lineage is the point of no return: after a crash behind it the next start of the node finishes the rest.
+// Writing the new lineage is the point of no return: after a later crash, the node's next start
+// completes the remaining steps.
 func (o *Offline) Succeed(state io.WriterTo) (kept string, err error) {
 	made := filepath.Join(o.path, successorDir)
 	if err := os.RemoveAll(made); err != nil {
@@ -35,7 +37,7 @@ func (o *Offline) Succeed(state io.WriterTo) (kept string, err error) {
 	if err := logstore.ReadSealed(filepath.Join(made, "lineage"), &next); err != nil {
 		return "", err
 	}
-	if kept, err = newReplaced(o.path); err != nil {
+	if kept, err = makeReplacedDir(o.path); err != nil {
 		return "", err
 	}
 	next.Path, next.Replaced = o.path, filepath.Base(kept)
@@ -44,11 +46,11 @@ func (o *Offline) Succeed(state io.WriterTo) (kept string, err error) {
 	if err := logstore.WriteSealed(filepath.Join(o.path, "lineage"), next); err != nil {
 		return "", err
 	}
-	return kept, takePlace(o.path, kept)
+	return kept, installSuccessor(o.path, kept)
 }
 
-// takePlace puts the successor's raft/ where the old one is. It may be repeated.
-func takePlace(path, kept string) error {
+// installSuccessor replaces the old raft/ with the successor's. It is idempotent.
+func installSuccessor(path, kept string) error {
 	made, place := filepath.Join(path, successorDir, "raft"), filepath.Join(path, "raft")
 	if _, err := os.Stat(made); missing(err) {
 		return nil
@@ -66,8 +68,8 @@ func takePlace(path, kept string) error {
 	return nil
 }
 
-// newReplaced makes the directory to which an old raft/ is moved.
-func newReplaced(path string) (string, error) {
+// makeReplacedDir creates the directory to which an old raft/ is moved.
+func makeReplacedDir(path string) (string, error) {
 	for n := 1; ; n++ {
 		dir := filepath.Join(path, fmt.Sprintf("raft.replaced-%d", n))
 		if err := os.Mkdir(dir, 0o700); !errors.Is(err, os.ErrExist) {
@@ -76,15 +78,16 @@ func newReplaced(path string) (string, error) {
 	}
 }
 
-// GiveUp makes a stopped node forget the cluster that it belongs to, so that it can join that cluster's successor as a new replica.
-// It never creates a cluster of its own afterwards. Its blobs and logs stay, its raft/ is moved to the directory that is returned.
+// GiveUp detaches a stopped node from its cluster, so that it can join that cluster's successor as
+// a new replica. The node never creates its own cluster afterwards. Its blobs and logs are kept,
+// and its raft/ is moved to the returned directory.
 func GiveUp(path string, logger hclog.Logger) (kept string, err error) {
 	o, err := lockOffline(path, logger)
 	if err != nil {
 		return "", err
 	}
 	defer o.Close()
-	if kept, err = newReplaced(path); err != nil {
+	if kept, err = makeReplacedDir(path); err != nil {
 		return "", fmt.Errorf("make room for the old state: %w", err)
 	}
 	if err := os.Rename(filepath.Join(path, "raft"), filepath.Join(kept, "raft")); err != nil && !missing(err) {
@@ -94,10 +97,12 @@ func GiveUp(path string, logger hclog.Logger) (kept string, err error) {
 	return kept, errors.Join(logstore.SyncDir(kept), logstore.WriteSealed(filepath.Join(path, "lineage"), next))
 }
 
-// meetSuccessor looks among the live nodes for one of a successor of this node's cluster, and returns false if this node must not
-// go on beside it. A node that was started after the successor began stops: its cluster would run everything a second time. One
-// that has lived through it may belong to a majority that was merely unreachable, so it goes on and logs an error.
-func (h *Host) meetSuccessor() bool {
+// checkSuccessor searches the live nodes for a member of a successor of this node's cluster, and
+// returns false if this node must not continue alongside it. A node that started after the
+// successor was created halts, because its cluster would run everything a second time. A node that
+// was already running may belong to a majority that was merely unreachable, so it continues and
+// logs an error.
+func (h *Host) checkSuccessor() bool {
 	mine := h.ClusterID()
 	for _, m := range h.cfg.Members() {
 		if m.ID == h.id || mine == "" || m.ClusterID == "" || m.ClusterID == mine {
@@ -106,7 +111,7 @@ func (h *Host) meetSuccessor() bool {
 		if a, err := h.askOnce(m.ID, question{Kind: askReplaces, Cluster: mine}); err != nil || !a.Yes {
 			continue
 		}
-		if h.cfg.Dir.Identity().Boot > m.ClusterID { // both begin with their time of birth
+		if h.cfg.Dir.Identity().Boot > m.ClusterID { // both IDs begin with their creation time
 			h.halt(&ReplacedError{Cluster: mine, Successor: m.ClusterID, Dir: h.cfg.Dir.Path()})
 			return false
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Two of three nodes are gone for good. The third one goes on alone with all that it has, and a node of the old cluster that turns up
-// later joins it as a new replica.
+// Two of three nodes are gone for good. The third one goes on alone with all that it has, and a
+// node of the old cluster that turns up later joins it as a new replica.
 func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
@@ -121,7 +121,8 @@ func TestAnInterruptedSuccessionIsFinishedAtTheNextStart(t *testing.T) {
 	}
 }
 
-// A second recovery that was not finished, because its process ended or its disk was full, leaves the node as it was.
+// A second recovery that was not finished, because its process ended or its disk was full, leaves
+// the node as it was.
 func TestAnAbandonedSuccessionChangesNothing(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)

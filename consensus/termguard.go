@@ -8,21 +8,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxLeap is by how much a call may be ahead of the last known term. Terms grow by one with each election.
-const maxLeap = 1 << 32
+// maxTermJump is how far the term of an RPC may be ahead of the last known term. Terms increase by
+// one with each election.
+const maxTermJump = 1 << 32
 
-// termGuard is Raft's transport without the calls whose term is absurd. Raft would store such a term, and one at the end of the range
-// begins again at 0 with the next election.
+// termGuard wraps Raft's transport and rejects RPCs with an implausibly high term. Raft would store
+// such a term, and one at the end of the range wraps around to 0 with the next election.
 type termGuard struct {
 	*raft.NetworkTransport
-	term  atomic.Uint64 // the last known one
-	led   atomic.Uint64 // the newest one in which another node has sent entries or a heartbeat as the leader
+	term  atomic.Uint64 // the last known term
+	led   atomic.Uint64 // the latest term in which another leader sent entries or a heartbeat
 	calls chan raft.RPC
 }
 
 var _ raft.WithPreVote = (*termGuard)(nil)
 
-// newTermGuard watches the calls until ctx ends.
+// newTermGuard returns a termGuard that filters incoming RPCs until ctx is done.
 func newTermGuard(ctx context.Context, under *raft.NetworkTransport, term uint64) *termGuard {
 	g := &termGuard{NetworkTransport: under, calls: make(chan raft.RPC)}
 	g.term.Store(term)
@@ -71,7 +72,7 @@ func (g *termGuard) refuses(rpc raft.RPC) bool {
 		term = c.Term
 	}
 	last := g.term.Load()
-	if term > last && term-last > maxLeap {
+	if term > last && term-last > maxTermJump {
 		rpc.Respond(nil, errors.New("the term of this call is far ahead of any that there can be"))
 		return true
 	}

@@ -14,15 +14,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// secured tells whether clients of this node need a token, and speak HTTPS with it or with the proxy before it.
+// secured reports whether this node's clients need a token and use HTTPS, either to the node or to
+// the proxy in front of it.
 func (c Config) secured() bool {
 	return !c.Insecure && (len(c.BehindProxy) > 0 || !Loopback(c.BindAddress()))
 }
 
-// insecure tells whether clients on other machines need no token.
+// insecure reports whether clients on other machines need no token.
 func (c Config) insecure() bool { return c.Insecure && !Loopback(c.BindAddress()) }
 
-// checkAccess returns an error if the settings of the HTTP port cannot be used.
+// checkAccess returns an error if the settings of the HTTP port are invalid.
 func (c Config) checkAccess() error {
 	for _, p := range c.BehindProxy {
 		if _, err := netip.ParseAddr(p); err != nil {
@@ -40,7 +41,7 @@ func (c Config) checkAccess() error {
 	return nil
 }
 
-// URL is where clients find this node.
+// URL returns the URL at which clients reach this node.
 func (n *Node) URL() string {
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
 	if n.cfg.secured() && len(n.cfg.BehindProxy) == 0 {
@@ -49,9 +50,10 @@ func (n *Node) URL() string {
 	return "http://" + self.HTTPAddr
 }
 
-// access makes the first token of a mesh whose clients need one. It shows the token, unless the invitation to a new mesh does.
-func (n *Node) access() []scheduler.Request {
-	token, err := keys.FirstToken(n.keys.Now())
+// firstTokenRequests returns the request that creates the first token of a mesh whose clients need
+// one. It also shows the token, unless the invitation to a new mesh does.
+func (n *Node) firstTokenRequests() []scheduler.Request {
+	token, err := keys.FirstToken(n.keys.Current())
 	if err != nil || !n.cfg.secured() || n.store.View().TokenByHash(token.Hash()) != nil {
 		return nil
 	}
@@ -61,25 +63,25 @@ func (n *Node) access() []scheduler.Request {
 	return []scheduler.Request{keys.CreateFirst(token)}
 }
 
-// refuseInsecure warns if clients beyond loopback need no token. It stops the node if the clients of its mesh need tokens, which is so if the mesh has
-// its first token.
+// refuseInsecure warns that clients beyond loopback need no token. It stops the node if the mesh
+// requires tokens, which is the case once the mesh has its first token.
 func (n *Node) refuseInsecure(ctx context.Context) {
 	n.log.Warn("every machine that reaches the HTTP port can run any command as the user of this node, because of --insecure; to ask for tokens, stop all nodes and start them without it", "http", n.URL())
 	for asked := false; !asked && clock.Pause(ctx, 100*time.Millisecond); {
-		_, err := n.router.Linear(ctx) // afterwards the state is as new as the mesh, also on a node that has just joined
+		_, err := n.router.Linear(ctx) // brings the state up to date, even on a node that just joined
 		asked = err == nil
-		if token, err := keys.FirstToken(n.keys.Now()); err == nil && n.store.View().TokenByHash(token.Hash()) != nil {
+		if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.store.View().TokenByHash(token.Hash()) != nil {
 			n.halt(errors.New("clients of this mesh need tokens, and --insecure would let every machine in without one: start the node without it"))
 			return
 		}
 	}
 }
 
-// hosts are the names and addresses under which clients reach this node.
+// hosts returns the names and addresses at which clients reach this node.
 func (c Config) hosts() []string {
 	hosts := append([]string{"localhost", "127.0.0.1", "::1", c.Name, c.BindAddress(), c.Advertise}, c.AllowHosts...)
 	if ip := net.ParseIP(c.BindAddress()); ip != nil && ip.IsUnspecified() {
-		addrs, _ := net.InterfaceAddrs() // without them, clients that compare names call the node by its name
+		addrs, _ := net.InterfaceAddrs() // on error, clients that verify names must use the node's name
 		for _, a := range addrs {
 			if a, ok := a.(*net.IPNet); ok {
 				hosts = append(hosts, a.IP.String())
@@ -90,7 +92,7 @@ func (c Config) hosts() []string {
 	return slices.DeleteFunc(slices.Compact(hosts), func(h string) bool { return h == "" })
 }
 
-// clientListener is the HTTP port as the settings want it.
+// clientListener returns the listener for the HTTP port, secured as configured.
 func (n *Node) clientListener() (net.Listener, error) {
 	if !n.cfg.secured() {
 		return n.httpLn, nil
@@ -98,12 +100,13 @@ func (n *Node) clientListener() (net.Listener, error) {
 	return n.keys.ForClients(n.httpLn, n.cfg.BehindProxy, n.cfg.TLSCert, n.cfg.TLSKey, n.log)
 }
 
-// warnOfLockedSecrets logs which secrets cannot be read, because the mesh was restored without the secret of the old one.
+// warnOfLockedSecrets logs which secrets cannot be read, because the mesh was restored without the
+// secret of the old one.
 func (n *Node) warnOfLockedSecrets() {
 	var locked []string
 	view := n.store.View()
 	for s := range view.AllSecrets() {
-		if w := view.Workspace(s.Workspace); w != nil && !n.keys.Vault.Opens(s.Sealed) {
+		if w := view.Workspace(s.Workspace); w != nil && !n.keys.Vault.CanOpen(s.Sealed) {
 			locked = append(locked, w.Name+"/"+s.Name)
 		}
 	}

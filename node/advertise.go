@@ -9,49 +9,51 @@ import (
 	"slices"
 )
 
-// place is an address of this machine.
-type place struct {
-	ip      net.IP
-	bridge  bool // of containers or virtual machines, mostly: others cannot reach it
-	outward bool // the machine uses it towards the internet
+// localAddr is an IP address of this machine.
+type localAddr struct {
+	ip       net.IP
+	bridge   bool // usually for containers or VMs; unreachable from other machines
+	outbound bool // the source address for traffic to the internet
 }
 
-// advertised is the address that other machines get for this node; "" means the one on which it listens. If it listens on all addresses, it takes the
-// one that it uses towards its peers, or else the likeliest.
+// advertised returns the address that this node advertises to other machines; "" means the listen
+// address. If the node listens on all addresses, it is the source address toward its peers, or else
+// the likeliest one.
 func (c Config) advertised() (string, error) {
 	bind := net.ParseIP(c.BindAddress())
 	if c.Advertise != "" || bind == nil || !bind.IsUnspecified() {
 		return c.Advertise, nil
 	}
-	both := bind.To4() == nil // :: takes IPv4, too
-	if ip, _ := c.towardsPeers(); ip != nil && (both || ip.To4() != nil) {
+	dualStack := bind.To4() == nil // :: also accepts IPv4
+	if ip, _ := c.peerSourceIP(); ip != nil && (dualStack || ip.To4() != nil) {
 		return ip.String(), nil
 	}
-	if ip := likeliest(places(), both); ip != nil {
+	if ip := likeliestIP(localAddrs(), dualStack); ip != nil {
 		return ip.String(), nil
 	}
 	return "", errors.New("this machine has no address at which others could reach it, so --bind " + c.BindAddress() + " is not enough: name the address with --advertise, or start the node again when the network is up")
 }
 
-// places are the addresses of this machine, except for those that lead nowhere else.
-func places() (all []place) {
-	interfaces, _ := net.Interfaces()   // without them, people have to name the address
-	outward, _ := source("192.0.2.1:9") // addresses that are kept for documentation
-	outward6, _ := source("[2001:db8::1]:9")
+// localAddrs returns this machine's global unicast addresses on interfaces that are up.
+func localAddrs() (all []localAddr) {
+	interfaces, _ := net.Interfaces()     // on error, the user must specify the address
+	outward, _ := sourceIP("192.0.2.1:9") // addresses reserved for documentation
+	outward6, _ := sourceIP("[2001:db8::1]:9")
 	for _, i := range interfaces {
 		addresses, _ := i.Addrs()
 		_, err := os.Stat(filepath.Join("/sys/class/net", i.Name, "bridge"))
 		for _, a := range addresses {
 			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && i.Flags&net.FlagUp != 0 {
-				all = append(all, place{ip: n.IP, bridge: err == nil, outward: n.IP.Equal(outward) || n.IP.Equal(outward6)})
+				all = append(all, localAddr{ip: n.IP, bridge: err == nil, outbound: n.IP.Equal(outward) || n.IP.Equal(outward6)})
 			}
 		}
 	}
 	return all
 }
 
-// source is the address that this machine uses towards another one. Connecting a UDP socket sends nothing; it only asks the routing table.
-func source(to string) (net.IP, error) {
+// sourceIP returns this machine's source address for traffic to the given address. Connecting a UDP
+// socket sends nothing; it only consults the routing table.
+func sourceIP(to string) (net.IP, error) {
 	conn, err := net.Dial("udp", to)
 	if err != nil {
 		return nil, err
@@ -60,8 +62,9 @@ func source(to string) (net.IP, error) {
 	return conn.LocalAddr().(*net.UDPAddr).IP, nil
 }
 
-// towards is the address that this machine uses towards the first peer on another machine, nil if all are on this one.
-func towards(peers []string, source func(to string) (net.IP, error), places func() []place) (_ net.IP, failed error) {
+// sourceIPForPeers returns this machine's source address toward the first peer on another machine,
+// or nil if all peers are on this one.
+func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), addrs func() []localAddr) (_ net.IP, failed error) {
 	itself := false
 	for _, peer := range peers {
 		host, _, err := net.SplitHostPort(peer)
@@ -72,7 +75,7 @@ func towards(peers []string, source func(to string) (net.IP, error), places func
 		switch {
 		case err != nil:
 			failed = err
-		case ip.IsLoopback(): // Debian gives a machine's own name the address 127.0.1.1
+		case ip.IsLoopback(): // Debian maps a machine's own name to 127.0.1.1
 			itself = true
 		default:
 			return ip, nil
@@ -81,25 +84,26 @@ func towards(peers []string, source func(to string) (net.IP, error), places func
 	if !itself {
 		return nil, failed
 	}
-	if ip := likeliest(places(), false); ip != nil {
+	if ip := likeliestIP(addrs(), false); ip != nil {
 		return ip, nil
 	}
 	return nil, cmp.Or(failed, errors.New("this machine has no address but loopback"))
 }
 
-// likeliest is the place at which other machines of a mesh most probably reach this one, nil if there is none. IPv4 comes before IPv6, and then a private
-// network before the internet, as it has no firewall between the machines.
-func likeliest(all []place, six bool) net.IP {
-	all = slices.DeleteFunc(slices.Clone(all), func(p place) bool { return p.bridge && !p.outward || !six && p.ip.To4() == nil })
-	rank := func(p place) (n int) {
-		for i, drawback := range []bool{!p.outward, !p.ip.IsPrivate(), p.ip.To4() == nil} {
+// likeliestIP returns the address at which the other machines of a mesh most probably reach this
+// one, or nil if there is none. It prefers IPv4 to IPv6, and then a private network to the
+// internet, because a private network has no firewall between the machines.
+func likeliestIP(all []localAddr, allowIPv6 bool) net.IP {
+	all = slices.DeleteFunc(slices.Clone(all), func(p localAddr) bool { return p.bridge && !p.outbound || !allowIPv6 && p.ip.To4() == nil })
+	rank := func(p localAddr) (n int) {
+		for i, drawback := range []bool{!p.outbound, !p.ip.IsPrivate(), p.ip.To4() == nil} {
 			if drawback {
 				n |= 1 << i
 			}
 		}
 		return n
 	}
-	slices.SortStableFunc(all, func(a, b place) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(all, func(a, b localAddr) int { return cmp.Compare(rank(a), rank(b)) })
 	if len(all) == 0 {
 		return nil
 	}

@@ -84,12 +84,13 @@ func TestTheNextLeaderDeliversNotices(t *testing.T) {
 	}
 }
 
-// TestNoticesExplainFailures: a notice has the call in which the error was raised, what it printed last, and the page of the run.
+// TestNoticesExplainFailures: a notice has the call in which the error was raised, what it printed
+// last, and the page of the run.
 func TestNoticesExplainFailures(t *testing.T) {
 	t.Parallel()
-	came := make(chan scheduler.NoticeContent, 1)
+	came := make(chan scheduler.NotificationContent, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var notice scheduler.NoticeContent
+		var notice scheduler.NotificationContent
 		_ = json.NewDecoder(r.Body).Decode(&notice)
 		came <- notice
 	}))

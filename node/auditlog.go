@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/audit"
 )
 
-// auditPatience is how long an answer waits for nodes that hang.
-const auditPatience = 5 * time.Second
+// auditTimeout is how long an audit log query waits for unresponsive nodes.
+const auditTimeout = 5 * time.Second
 
-// localAudit gives the entries of this node's audit log.
+// localAudit returns the entries of this node's audit log that match q.
 func (n *Node) localAudit(q audit.Query) ([]audit.Entry, error) {
 	entries, err := n.audit.Read(q)
 	for i := range entries {
@@ -21,9 +21,9 @@ func (n *Node) localAudit(q audit.Query) ([]audit.Entry, error) {
 	return entries, err
 }
 
-// AuditLog asks all nodes.
+// AuditLog queries the audit logs of all nodes.
 func (n nodes) AuditLog(ctx context.Context, q audit.Query) (entries []audit.Entry, missing []string) {
-	ctx, cancel := context.WithTimeout(ctx, auditPatience)
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	entries, err := n.localAudit(q)
 	if err != nil {

@@ -102,7 +102,7 @@ func TestNodesCollectOverTheWire(t *testing.T) {
 // A node that has lost a value reads it from the archive, and has it again.
 func TestWhatNoNodeHasIsInTheArchive(t *testing.T) {
 	s3test.New(t)
-	n := startNode(t, "one", func(c *Config) { c.BlobArchive, c.syncEvery = "s3://bucket", 20*time.Millisecond })
+	n := startNode(t, "one", func(c *Config) { c.BlobArchive, c.syncInterval = "s3://bucket", 20*time.Millisecond })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
@@ -189,13 +189,14 @@ func contents(t *testing.T, n *Node, key string) ([]byte, error) {
 	return blob.Content(ctx, n.blobs, key, 1<<20)
 }
 
-// A value goes to the store, the nodes drop it once its leases are over, each reads it again, and repairs leave it where it is.
+// A value goes to the store, the nodes drop it once its leases are over, each reads it again, and
+// repairs leave it where it is.
 func TestValuesLiveInTheStore(t *testing.T) {
 	store := s3test.New(t)
 	var nodes []*Node
 	for i := range 3 {
 		nodes = append(nodes, startNode(t, fmt.Sprint("n", i), func(c *Config) {
-			c.BlobStores, c.syncEvery, c.repairGrace = []string{"s3://bucket/values/"}, 20*time.Millisecond, 50*time.Millisecond
+			c.BlobStores, c.syncInterval, c.repairGrace = []string{"s3://bucket/values/"}, 20*time.Millisecond, 50*time.Millisecond
 			if i > 0 {
 				c.Join = []string{nodes[0].GossipAddress()}
 			}
@@ -252,13 +253,14 @@ func TestValuesLiveInTheStore(t *testing.T) {
 	}
 }
 
-// While a node of the mesh has no such store, or another, nothing is dropped: it could not be read there.
+// While a node of the mesh has no such store, or another, nothing is dropped: it could not be read
+// there.
 func TestNothingIsDroppedThatANodeCouldNotRead(t *testing.T) {
 	s3test.New(t)
-	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncEvery = []string{"s3://bucket"}, time.Hour })
+	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, time.Hour })
 	testkit.Eventually(t, 30*time.Second, "it leads", func() bool { return n.coord.Leader() != nil })
 	other := startNode(t, "two", func(c *Config) {
-		c.BlobStores, c.syncEvery, c.Join = []string{"s3://bucket/else"}, time.Hour, []string{n.GossipAddress()}
+		c.BlobStores, c.syncInterval, c.Join = []string{"s3://bucket/else"}, time.Hour, []string{n.GossipAddress()}
 	})
 	testkit.Eventually(t, 30*time.Second, "both are there", func() bool { return len(n.members.Others()) == 1 && len(other.host.Servers()) == 2 })
 	if _, err := n.blobJobs.Droppable(t.Context(), "s3://bucket"); err == nil || !strings.Contains(err.Error(), "was not started with --blob-store s3://bucket as its first") {
@@ -273,7 +275,7 @@ func TestNothingIsDroppedThatANodeCouldNotRead(t *testing.T) {
 func TestAStoreThatIsAwayStopsNobody(t *testing.T) {
 	store := s3mem.New() // without the bucket
 	srv := s3test.Serve(t, store)
-	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncEvery = []string{"s3://bucket"}, 20*time.Millisecond })
+	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 20*time.Millisecond })
 	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
 	value := argument(t, n, text)
 	n.local.Age(blob.Lease)

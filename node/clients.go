@@ -18,13 +18,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// newAPI makes the HTTP interface, and connects it to the parts of the node.
+// newAPI creates the HTTP API server and connects it to the node's components.
 func newAPI(n *Node) *api.Server {
 	backup := recovery.Saver{
 		Store:   n.store,
 		Router:  n.router,
 		Blobs:   n.blobs,
-		Named:   n.blobJobs.Named,
+		Named:   n.blobJobs.Referenced,
 		Archive: n.archive,
 		Cluster: n.host.ClusterID,
 		Version: n.cfg.Version,
@@ -44,9 +44,9 @@ func newAPI(n *Node) *api.Server {
 		HashSeed:       n.hashSeed,
 		StoreValue:     agent.Values{Blobs: n.blobs}.Text,
 		ReadsStream:    n.readsStream,
-		Looks:          n.looks,
+		Looks:          n.poller,
 		AttachWorker:   n.attachWorker,
-		Trace:          n.trace.Of,
+		Trace:          n.trace.Events,
 		Backup:         backup.Save,
 		ReplaceSecret:  n.replacer.Replace,
 		Logger:         n.log.Named("http"),
@@ -60,13 +60,13 @@ func newAPI(n *Node) *api.Server {
 		Meshes:         n.keys.Meshes,
 		Authority:      n.keys.Authority,
 		AllowedOrigins: n.cfg.AllowOrigins,
-		Page:           pages(),
-		Prometheus:     prom.Handler(n.log.Named("prometheus"), n.executions, n.figures(), n.trace.Commits),
+		Page:           uiHandler(),
+		Prometheus:     prom.Handler(n.log.Named("prometheus"), n.executions, n.metricsCollector(), n.trace.Commits),
 	})
 }
 
-// pages serves the web page and the documentation.
-func pages() http.Handler {
+// uiHandler serves the web UI and the documentation.
+func uiHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", ui.Handler())
 	reference := docs.Handler()
@@ -75,15 +75,16 @@ func pages() http.Handler {
 	return mux
 }
 
-// replica is the state of the mesh, for the HTTP interface.
+// replica exposes the mesh's state to the HTTP API.
 type replica struct{ *Node }
 
-// Decide gives a request to the leader.
+// Decide submits a request to the leader.
 func (r replica) Decide(ctx context.Context, q scheduler.Request) (scheduler.Reply, error) {
 	return r.router.Decide(ctx, q)
 }
 
-// Read gives the state that this node holds now (stale), or one that has everything that was committed before the call.
+// Read returns this node's current state if stale is set, and otherwise a state that includes
+// everything committed before the call.
 func (r replica) Read(ctx context.Context, stale bool) (api.Reading, error) {
 	if stale {
 		view, age, err := r.staleView()
@@ -93,8 +94,9 @@ func (r replica) Read(ctx context.Context, stale bool) (api.Reading, error) {
 	return api.Reading{View: view}, err
 }
 
-// readsStream tells the writer of a stream that a client of this node, which has to lead, wants an item.
-func (n *Node) readsStream(stream string, item int64) (over func(), err error) {
+// readsStream notifies a stream's writer that a client of this node is waiting for an item. This
+// node must be the leader.
+func (n *Node) readsStream(stream string, item int64) (done func(), err error) {
 	l := n.coord.Leader()
 	if l == nil {
 		return nil, n.lag()
@@ -104,8 +106,8 @@ func (n *Node) readsStream(stream string, item int64) (over func(), err error) {
 	return func() { l.Agents.Wanted(reader, nil, &wire.Wanted{Stream: stream, Item: -1}) }, nil
 }
 
-// looks gives the leader, if that is this node.
-func (n *Node) looks() (api.Looks, error) {
+// poller returns the leader, or an error if this node is not the leader.
+func (n *Node) poller() (api.Poller, error) {
 	if l := n.coord.Leader(); l != nil {
 		return l, nil
 	}
@@ -123,5 +125,5 @@ func (n *Node) streams() streams.Source {
 	return streams.Source{Store: n.store, Fresh: n.router.Linear, Archive: n.archive}
 }
 
-// lag says why this node is behind the others.
-func (n *Node) lag() error { return api.Behind(n.disk.Room(false)) }
+// lag returns an error that explains why this node is behind the others.
+func (n *Node) lag() error { return api.Behind(n.disk.CheckSpace(false)) }

@@ -22,51 +22,69 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Config has the settings of a node. Durations of the whole mesh, such as leases, are replicated settings and not here.
+// Config holds the settings of a node. Mesh-wide durations, such as leases, are replicated settings
+// and are not part of it.
 type Config struct {
 	modules.Settings
 	// DataDir holds everything that outlives the process.
 	DataDir string
-	// BlobStores are where blobs are kept instead of on the nodes, each s3://BUCKET[/PREFIX]: the first is written, and they are read in
-	// order. All nodes have to have the same first one.
+	// BlobStores lists the locations that store blobs instead of the nodes, each
+	// s3://BUCKET[/PREFIX]. Writes go to the first, and reads try them in order. The first must be
+	// the same on all nodes.
 	BlobStores []string
-	// BlobArchive is where copies of all blobs are kept beside those of the nodes: s3://BUCKET[/PREFIX]; "" = nowhere.
+	// BlobArchive is where a copy of every blob is stored in addition to the nodes' copies:
+	// s3://BUCKET[/PREFIX], or "" for none.
 	BlobArchive string
-	// DiskReserve is how much of its disk stays free of values, files, archive files and log lines: 256MiB, 1GB.
+	// DiskReserve is the disk space that values, files, archive files and log lines may not use,
+	// such as 256MiB or 1GB.
 	DiskReserve string
-	// Bind is the address of all three ports; empty = the one that routes to the other nodes, or loopback: see BindAddress.
+	// Bind is the listen address of all three ports. If empty, it is the address that routes to the
+	// other nodes, or loopback; see BindAddress.
 	Bind string
-	// Advertise is where others reach this node; empty = Bind, or see advertised.
+	// Advertise is the address at which others reach this node. If empty, it is Bind, or the result
+	// of advertised.
 	Advertise string
-	// GossipPort (UDP and TCP), PeerPort and HTTPPort; 0 = any free one.
+	// GossipPort (UDP and TCP), PeerPort and HTTPPort are the listen ports. Zero selects any free
+	// port.
 	GossipPort, PeerPort, HTTPPort int
-	// Join are gossip addresses host:port of nodes of the mesh. With any, the node never creates a mesh by itself.
+	// Join lists gossip addresses (host:port) of nodes of the mesh. If it is not empty, the node
+	// never creates a mesh on its own.
 	Join []string
-	// Secret is the secret of the mesh in hexadecimal digits, SecretFile a file that holds it. Without both, see MeshSecrets.
+	// Secret is the mesh secret in hexadecimal, and SecretFile is a file that contains it. If
+	// neither is set, see MeshSecrets.
 	Secret, SecretFile string
-	// JoinToken, or JoinTokenFile that holds it, gets the secret for a node that does not know it: see Join.
+	// JoinToken, or the token in JoinTokenFile, is used to fetch the secret if the node does not
+	// have it; see Join.
 	JoinToken, JoinTokenFile string
-	// Voters aimed at, of the whole mesh: seeds the replicated setting when the mesh is created.
+	// Voters is the target number of voters in the mesh. It seeds the replicated setting when the
+	// mesh is created.
 	Voters int
-	// ArchiveAfter is how long finished runs stay in memory, of the whole mesh: likewise.
+	// ArchiveAfter is how long finished runs stay in memory. Like Voters, it seeds a mesh-wide
+	// setting.
 	ArchiveAfter time.Duration
 	// NewMesh lets this node create a mesh, if it has no state and finds none.
 	NewMesh bool
-	// BootstrapExpect is the number of nodes without state that create the mesh together; 0 = this is not wanted.
+	// BootstrapExpect is the number of nodes without state that create the mesh together. Zero
+	// disables this.
 	BootstrapExpect int
-	// Insecure lets clients beyond loopback speak plain HTTP without tokens.
+	// Insecure lets clients beyond loopback use plain HTTP without tokens.
 	Insecure bool
-	// TLSCert and TLSKey are files with the certificate for clients and its key, read again when they change; empty = that of the mesh.
+	// TLSCert and TLSKey are the files with the certificate presented to clients and its key. They
+	// are reloaded when they change. If empty, the mesh's certificate is used.
 	TLSCert, TLSKey string
-	// BehindProxy are the addresses of proxies that speak HTTPS with clients and plain HTTP with this node.
+	// BehindProxy lists the addresses of proxies that use HTTPS with clients and plain HTTP with
+	// this node.
 	BehindProxy []string
-	// AllowHosts are more names by which clients may call this node, beside its addresses, its name and loopback.
+	// AllowHosts lists host names that clients may use for this node, in addition to its addresses,
+	// its name and loopback.
 	AllowHosts []string
-	// AllowOrigins are patterns of origins (api.ValidOrigin) whose web pages may use this node.
+	// AllowOrigins lists patterns (api.ValidOrigin) of the origins whose web pages may access this
+	// node.
 	AllowOrigins []string
-	// SuperTokenHash is the SHA-256, in hex, of the token that allows administrative requests; empty: they are refused.
+	// SuperTokenHash is the hex SHA-256 of the token that authorizes administrative requests. If
+	// empty, they are refused.
 	SuperTokenHash string
-	// DrainTimeout is how long a stopping node waits for its executions; 0 = for ever.
+	// DrainTimeout is how long a stopping node waits for its executions. Zero means forever.
 	DrainTimeout time.Duration
 	LogLevel     string
 	LogJSON      bool
@@ -74,22 +92,25 @@ type Config struct {
 	Profile bool
 	// Created is called when this node has created a mesh that other machines can join. May be nil.
 	Created func(Invitation)
-	// Secured is called with the first token when clients of this mesh begin to need one. May be nil.
+	// Secured is called with the first token when the mesh starts to require tokens from clients.
+	// May be nil.
 	Secured func(url, token string)
-	// Started is called with the address of the page when the node answers clients. May be nil.
+	// Started is called with the URL of the web UI once the node serves clients. May be nil.
 	Started func(url string)
-	// Version of the program, shown to others.
+	// Version is the program version reported to others.
 	Version string
 
-	// repairGrace is how long the live nodes must have stayed the same before missing copies are made. 0 = the usual time. For tests.
+	// repairGrace is how long the set of live nodes must be stable before missing copies are
+	// created. Zero means the default. For tests.
 	repairGrace time.Duration
-	// syncEvery is how often blobs are copied to the buckets. 0 = the usual time. For tests.
-	syncEvery time.Duration
-	// stableFor is how long a node must be healthy before it may vote; 0 = the usual. For tests.
+	// syncInterval is how often blobs are copied to the buckets. Zero means the default. For tests.
+	syncInterval time.Duration
+	// stableFor is how long a node must be healthy before it may vote. Zero means the default. For
+	// tests.
 	stableFor time.Duration
 }
 
-// Default gives the configuration of a node that is started without flags.
+// Default returns the configuration of a node started without flags.
 func Default() Config {
 	name, err := os.Hostname()
 	if err != nil {
@@ -102,7 +123,7 @@ func Default() Config {
 	}
 }
 
-// Validate returns an error with one sentence if the configuration cannot be used.
+// Validate returns a one-sentence error if the configuration is invalid.
 func (c Config) Validate() error {
 	if err := c.checkPorts(); err != nil {
 		return err
@@ -170,7 +191,7 @@ func (c Config) checkPorts() error {
 	return nil
 }
 
-// Loopback tells whether an address can only be reached from its own machine.
+// Loopback reports whether host is reachable only from its own machine.
 func Loopback(host string) bool {
 	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
 		return true
@@ -179,36 +200,37 @@ func Loopback(host string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// BindAddress is where the node listens: Bind, or else the address that routes to a peer that is not on loopback, or else loopback.
+// BindAddress returns the node's listen address: Bind if set, otherwise the address that routes to
+// a non-loopback peer, otherwise loopback.
 func (c Config) BindAddress() string {
-	address, _ := c.route() // checkRoute has seen the error
+	address, _ := c.route() // checkRoute has reported the error
 	return address
 }
 
-// route finds the address for BindAddress. It fails if the peers are on other machines and none can be reached, for example because the
-// network is not up yet.
+// route computes BindAddress. It fails if the peers are on other machines and none is reachable,
+// for example because the network is not up yet.
 func (c Config) route() (string, error) {
 	if c.Bind != "" {
 		return c.Bind, nil
 	}
-	ip, err := c.towardsPeers()
+	ip, err := c.peerSourceIP()
 	if ip != nil {
 		return ip.String(), nil
 	}
 	return "127.0.0.1", err
 }
 
-// towardsPeers is the address that this machine uses towards a peer on another one, nil if there is none. The peers are those of Join, or else the
-// members that an earlier start has seen.
-func (c Config) towardsPeers() (ip net.IP, failed error) {
+// peerSourceIP returns this machine's source address toward a peer on another machine, or nil if
+// there is none. The peers are those in Join, or else the members known from an earlier start.
+func (c Config) peerSourceIP() (ip net.IP, failed error) {
 	peers := c.Join
 	if len(peers) == 0 {
 		peers = members.Known(c.DataDir)
 	}
-	return towards(peers, source, places)
+	return sourceIPForPeers(peers, sourceIP, localAddrs)
 }
 
-// complete checks the configuration and the network, and adds the address that others are told.
+// complete validates the configuration and the network, and fills in the advertised address.
 func (c Config) complete() (_ Config, err error) {
 	if err := errors.Join(c.Validate(), c.checkRoute()); err != nil {
 		return c, err
@@ -217,7 +239,8 @@ func (c Config) complete() (_ Config, err error) {
 	return c, err
 }
 
-// checkRoute refuses to listen on loopback if the mesh is elsewhere: the other nodes would look for this one on their own machines.
+// checkRoute refuses to listen on loopback if the mesh is on other machines, because the other
+// nodes would then try to reach this one on their own loopback.
 func (c Config) checkRoute() error {
 	if _, err := c.route(); err != nil {
 		return fmt.Errorf("no network leads to the other nodes of the mesh, so this node does not know on which address to listen: start it again when the network is up, or name the address with --bind: %w", err)
@@ -225,26 +248,28 @@ func (c Config) checkRoute() error {
 	return nil
 }
 
-// createsAlone tells whether the node creates a mesh by itself when it has no state (RULES.md 10).
+// createsAlone reports whether the node creates a mesh on its own when it has no state
+// (RULES.md 10).
 func (c Config) createsAlone() bool {
 	return c.NewMesh || c.BootstrapExpect == 0 && len(c.Join) == 0 && Loopback(c.BindAddress())
 }
 
-// checkBuckets refuses places that name none, and one that is named twice: it would be written and given up at once.
+// checkBuckets refuses invalid bucket locations and duplicates. A location listed twice would be
+// written to and retired at the same time.
 func (c Config) checkBuckets() error {
 	seen := map[string]bool{}
-	check := func(flag, place string) error {
-		if _, _, err := s3.Split(place); err != nil {
+	check := func(flag, location string) error {
+		if _, _, err := s3.Split(location); err != nil {
 			return fmt.Errorf("%s: %w", flag, err)
 		}
-		if place = strings.TrimRight(place, "/"); seen[place] {
-			return fmt.Errorf("%s names %s, which was named before: name each place once", flag, place)
+		if location = strings.TrimRight(location, "/"); seen[location] {
+			return fmt.Errorf("%s names %s, which was named before: name each place once", flag, location)
 		}
-		seen[place] = true
+		seen[location] = true
 		return nil
 	}
-	for _, place := range c.BlobStores {
-		if err := check("--blob-store", place); err != nil {
+	for _, location := range c.BlobStores {
+		if err := check("--blob-store", location); err != nil {
 			return err
 		}
 	}
@@ -259,11 +284,11 @@ func (c Config) secretSettings() keys.Settings {
 		NewMesh: c.NewMesh, BootstrapExpect: c.BootstrapExpect, Loopback: Loopback(c.BindAddress())}
 }
 
-// MeshSecrets gives the secrets of the node's mesh.
+// MeshSecrets returns the secrets of the node's mesh.
 func (c Config) MeshSecrets() (transport.Secrets, error) { return c.secretSettings().Secrets() }
 
-// Join gets the secret of the mesh for a node that was given a join token, and keeps it in the data directory. It does nothing for a node
-// that has it.
+// Join fetches the mesh secret for a node that has a join token, and stores it in the data
+// directory. It does nothing if the node already has the secret.
 func Join(ctx context.Context, cfg Config, log hclog.Logger) error {
-	return cfg.secretSettings().AskToJoin(ctx, log)
+	return cfg.secretSettings().RequestJoin(ctx, log)
 }

@@ -14,13 +14,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// lookAround is how long a node looks for an existing mesh before it creates one, if others may know its address: nodes that miss
-// a member call on its address every three seconds.
-const lookAround = 6 * time.Second
+// discoveryPeriod is how long a node waits to discover an existing mesh before it creates one, if
+// other nodes may have its address. Nodes probe the address of a missing member every three
+// seconds.
+const discoveryPeriod = 6 * time.Second
 
-// createMesh creates a mesh with this node alone, if the configuration says so and the node has no state. A first machine that has lost its data
-// directory is started in the same way, and must not create a second mesh (RULES.md 10). Therefore the node first looks for an existing mesh, and gives
-// way to one that appears later. A node on loopback without --join begins at once, because no other node knows its address.
+// createMesh creates a single-node mesh if the configuration calls for it and the node has no
+// state. A first machine that has lost its data directory is started the same way and must not
+// create a second mesh (RULES.md 10), so the node first tries to discover an existing mesh, and
+// yields to one that appears later. A node on loopback without --join starts immediately, because
+// no other node has its address.
 func (n *Node) createMesh(ctx context.Context) error {
 	if !n.cfg.createsAlone() {
 		return nil
@@ -32,8 +35,8 @@ func (n *Node) createMesh(ctx context.Context) error {
 	}
 	n.wg.Go(func() {
 		if !n.host.HasState() {
-			n.log.Info("looking for an existing mesh before a new one is created", "for", lookAround)
-			if !n.alone(ctx, lookAround) {
+			n.log.Info("looking for an existing mesh before a new one is created", "for", discoveryPeriod)
+			if !n.alone(ctx, discoveryPeriod) {
 				return
 			}
 			if n.gossip.Foreign() {
@@ -45,12 +48,12 @@ func (n *Node) createMesh(ctx context.Context) error {
 				return
 			}
 		}
-		n.giveWay(ctx)
+		n.yieldToOlderMesh(ctx)
 	})
 	return nil
 }
 
-// alone is true if no node with state appears within a time.
+// alone reports whether no node with state appears within the given time.
 func (n *Node) alone(ctx context.Context, within time.Duration) bool {
 	for end := time.Now().Add(within); time.Now().Before(end); {
 		if n.host.SeesState() {
@@ -66,7 +69,7 @@ func (n *Node) alone(ctx context.Context, within time.Duration) bool {
 
 func (n *Node) createNow() error {
 	if err := n.host.Bootstrap(); errors.Is(err, consensus.ErrHeldState) {
-		return nil // an existing mesh has taken the node in meanwhile
+		return nil // an existing mesh has admitted the node in the meantime
 	} else if err != nil {
 		return err
 	}
@@ -77,24 +80,24 @@ func (n *Node) createNow() error {
 	return nil
 }
 
-// Invitation has everything that people need to use a mesh that was just created.
+// Invitation holds what users need to access a newly created mesh.
 type Invitation struct {
 	JoinToken string
 	// AdminToken is "" if clients need none.
 	AdminToken string
 	// JoinAddress is for --join, and URL for browsers and clients.
 	JoinAddress, URL string
-	// Uses and For are how many machines may join with the token, and for how long.
+	// Uses is how many machines may join with the token, and For is how long it is valid.
 	Uses int
 	For  time.Duration
 }
 
-// invite makes the first join token of a mesh.
+// invite creates the first join token of a mesh.
 func (n *Node) invite(ctx context.Context) {
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Mesh())
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	i := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.JoinUses, For: api.JoinFor}
-	if token, err := keys.FirstToken(n.keys.Now()); err == nil && n.cfg.secured() {
+	i := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, For: api.DefaultJoinTTL}
+	if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.cfg.secured() {
 		i.AdminToken = token.Text()
 	}
 	for {
@@ -109,10 +112,10 @@ func (n *Node) invite(ctx context.Context) {
 	}
 }
 
-// giveWay stops this node if it is alone in a mesh that it created although there was an older one. The runs that were submitted to it stay in its data
-// directory.
-func (n *Node) giveWay(ctx context.Context) {
-	told := false
+// yieldToOlderMesh stops this node if it is alone in a mesh that it created although an older one
+// existed. Runs submitted to it remain in its data directory.
+func (n *Node) yieldToOlderMesh(ctx context.Context) {
+	logged := false
 	for clock.Pause(ctx, time.Second) {
 		older, found := n.host.Rival()
 		if !found {
@@ -120,21 +123,22 @@ func (n *Node) giveWay(ctx context.Context) {
 		}
 		runs := n.store.View().AnyRun()
 		if yields(runs, older.Voters) {
-			n.halt(n.secondMesh(older, runs))
+			n.halt(n.secondMeshError(older, runs))
 			return
 		}
-		if !told {
+		if !logged {
 			n.log.Error("there are two meshes with one secret, and this one holds runs; stop one of them", "cluster", n.host.ClusterID(), "other", older.Cluster)
 		}
-		told = true
+		logged = true
 	}
 }
 
-// yields tells whether the only node of a mesh gives way to an older mesh. A mesh with runs yields only to one of several voters:
-// the other may be one that was created by mistake on a machine whose clock is wrong.
+// yields reports whether the only node of a mesh yields to an older mesh. A mesh with runs yields
+// only to one with several voters, because the other may have been created by mistake on a machine
+// with a wrong clock.
 func yields(runs bool, voters int) bool { return !runs || voters > 1 }
 
-func (n *Node) secondMesh(older consensus.Rival, runs bool) error {
+func (n *Node) secondMeshError(older consensus.Rival, runs bool) error {
 	join := "HOST:PORT"
 	if m, ok := n.gossip.Lookup(older.Node); ok {
 		join = m.GossipAddr

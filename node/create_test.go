@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
-// A first machine that has lost its data directory is started with its old command line: it returns to its mesh. If it has created a
-// second mesh already, it stops and says why.
+// A first machine that has lost its data directory is started with its old command line: it returns
+// to its mesh. If it has created a second mesh already, it stops and says why.
 func TestOneMeshAfterTheFirstMachineLostItsDisk(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()

@@ -62,7 +62,8 @@ func workspaceOf(t *testing.T, n *Node) string {
 	return view.WorkspaceByName("default", "default").ID
 }
 
-// Nodes without modules of their own serve what is deployed, also those that join later; runs keep the version that they began with.
+// Nodes without modules of their own serve what is deployed, also those that join later; runs keep
+// the version that they began with.
 func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	t.Parallel()
 	var nodes []*Node
@@ -127,7 +128,8 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	is(nodes[3], "[2,2,2]")
 }
 
-// A node that serves another workspace has one that serves this one try the code. Without such a node, nothing runs it.
+// A node that serves another workspace has one that serves this one try the code. Without such a
+// node, nothing runs it.
 func TestCodeIsTriedWhereItIsServed(t *testing.T) {
 	t.Parallel()
 	a := startNode(t, "a", func(*Config) {})
@@ -153,7 +155,8 @@ func TestCodeIsTriedWhereItIsServed(t *testing.T) {
 	}
 }
 
-// If the client of a deployment goes away, the import that it waits for ends. The same code can be deployed again.
+// If the client of a deployment goes away, the import that it waits for ends. The same code can be
+// deployed again.
 func TestAnImportEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// The program that installs packages comes with a deployment, so it gets no more rights than tasks have.
+// The program that installs packages comes with a deployment, so it gets no more rights than tasks
+// have.
 func TestTheUserOfTasksInstallsPackages(t *testing.T) {
 	user, err := confine.FindUser("nobody")
 	if err != nil {

@@ -10,9 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// figure is one that Prometheus reads, besides those that node/telemetry/prom has. Its help says whether it is about this node or about the
-// whole mesh; only names of the former begin with coflux_node_.
-type figure struct {
+// metricDef defines a Prometheus metric in addition to those in node/telemetry/prom. Its help
+// states whether it describes this node or the whole mesh; only names of the former begin with
+// coflux_node_.
+type metricDef struct {
 	name, help string
 	kind       prometheus.ValueType
 	labels     []string
@@ -24,7 +25,7 @@ type value struct {
 	labels []string
 }
 
-// snapshot is what a node sees of itself when Prometheus asks.
+// snapshot is the node's status at the time of a Prometheus scrape.
 type snapshot struct {
 	*Node
 	load  wire.Load
@@ -37,10 +38,10 @@ const (
 	count = prometheus.CounterValue
 )
 
-var figures = []figure{
+var metricDefs = []metricDef{
 	{"coflux_survivable_losses", "How many more nodes the whole mesh survives losing now, as 'coflux nodes' says. 0 also when there is no majority.", gauge, nil,
 		func(n *snapshot) []value {
-			ctx, cancel := context.WithTimeout(context.Background(), 2*members.Patience)
+			ctx, cancel := context.WithTimeout(context.Background(), 2*members.LeaderTimeout)
 			defer cancel()
 			return single(n.standings.Now(ctx).Survives)
 		}},
@@ -128,32 +129,32 @@ func boolValue(yes bool) int {
 	return 0
 }
 
-// ownFigures collects the table above.
-type ownFigures struct {
+// nodeCollector is the Prometheus collector for metricDefs.
+type nodeCollector struct {
 	*Node
-	described []*prometheus.Desc
+	descs []*prometheus.Desc
 }
 
-func (n *Node) figures() prometheus.Collector {
+func (n *Node) metricsCollector() prometheus.Collector {
 	var all []*prometheus.Desc
-	for _, f := range figures {
+	for _, f := range metricDefs {
 		all = append(all, prometheus.NewDesc(f.name, f.help, f.labels, nil))
 	}
-	return ownFigures{n, all}
+	return nodeCollector{n, all}
 }
 
-func (f ownFigures) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range f.described {
+func (f nodeCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range f.descs {
 		ch <- d
 	}
 }
 
-func (f ownFigures) Collect(ch chan<- prometheus.Metric) {
+func (f nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	_, _, leads := f.host.Leader()
 	now := &snapshot{Node: f.Node, load: f.load(), raft: f.host.Stats(), leads: leads}
-	for i, one := range figures {
+	for i, one := range metricDefs {
 		for _, v := range one.values(now) {
-			ch <- prometheus.MustNewConstMetric(f.described[i], one.kind, v.v, v.labels...)
+			ch <- prometheus.MustNewConstMetric(f.descs[i], one.kind, v.v, v.labels...)
 		}
 	}
 }

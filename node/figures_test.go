@@ -78,7 +78,8 @@ func checkDocument(t *testing.T, families map[string]*dto.MetricFamily) {
 	}
 }
 
-// TestFigures: what is said of the whole mesh is the same on every node, what is said of a node adds up, and all of it moves.
+// TestFigures: what is said of the whole mesh is the same on every node, what is said of a node
+// adds up, and all of it moves.
 func TestFigures(t *testing.T) {
 	t.Parallel()
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")

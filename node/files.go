@@ -20,7 +20,7 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// files are what a node stores beside Raft, and how it reaches the same on other nodes.
+// files holds what a node stores outside Raft, and the clients for the same data on other nodes.
 type files struct {
 	disk          *disk.Disk
 	machine       *machine.Machine
@@ -35,8 +35,8 @@ type files struct {
 	archive       *archive.Reader
 }
 
-// endFormer ends the processes that an earlier start has left.
-func (n *Node) endFormer() error {
+// killLeftoverProcesses kills the processes left by earlier starts.
+func (n *Node) killLeftoverProcesses() error {
 	id := n.dir.Identity()
 	for _, earlier := range append(n.dir.Former(), id.NodeID) {
 		killed, err := supervisor.Sweep(earlier+"/", n.boot())
@@ -50,7 +50,7 @@ func (n *Node) endFormer() error {
 	return nil
 }
 
-// openFiles opens everything that is stored beside Raft.
+// openFiles opens everything that is stored outside Raft.
 func (n *Node) openFiles() error {
 	reserve, err := humanize.ParseBytes(n.cfg.DiskReserve)
 	if err != nil {
@@ -64,7 +64,7 @@ func (n *Node) openFiles() error {
 	if err := n.openJournals(); err != nil {
 		return err
 	}
-	if n.local, err = blob.Open(n.dir.Path(), n.disk.Room); err != nil {
+	if n.local, err = blob.Open(n.dir.Path(), n.disk.CheckSpace); err != nil {
 		return err
 	}
 	cfg := blob.Config{
@@ -104,7 +104,7 @@ func (n *Node) openJournals() (err error) {
 		Gather:    logs.GatherLines,
 		Post:      n.peers.Post,
 		Others:    n.members.Others,
-		Room:      n.disk.Room,
+		Room:      n.disk.CheckSpace,
 		Logger:    n.log,
 	}
 	n.logs = logs.New(cfg)
@@ -113,7 +113,7 @@ func (n *Node) openJournals() (err error) {
 	return nil
 }
 
-// meshBlobs are the mesh's blobs as this node sees them.
+// meshBlobs is this node's view of the mesh's blobs.
 type meshBlobs struct {
 	*blob.Mesh
 	ask blob.Missing
@@ -124,7 +124,7 @@ func (b meshBlobs) Hold(ctx context.Context, keys []string) error {
 	return b.Mesh.Hold(ctx, b.ask, keys)
 }
 
-// openBlobJobs makes the jobs that keep blobs healthy.
+// openBlobJobs creates the blob maintenance jobs.
 func (n *Node) openBlobJobs() {
 	n.blobJobs = maintenance.New(maintenance.Config{
 		Node:        n.members.Self,
@@ -144,7 +144,7 @@ func (n *Node) openBlobJobs() {
 		Logged:      n.logs.References,
 		Forget:      n.forgetAssets,
 		RepairGrace: n.cfg.repairGrace,
-		SyncEvery:   n.cfg.syncEvery,
+		SyncEvery:   n.cfg.syncInterval,
 	})
 	n.blobs.ask = n.blobJobs.Hold
 }
@@ -158,7 +158,7 @@ func (n *Node) forgetAssets(ctx context.Context, r *scheduler.ForgetAssets) erro
 	return err
 }
 
-// votingNodes is how many nodes vote now.
+// votingNodes returns the current number of voters.
 func (n *Node) votingNodes() (voters int) {
 	for _, s := range n.host.Servers() {
 		if s.Voter {

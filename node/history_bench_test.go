@@ -19,7 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// BenchmarkMillionRuns starts a node whose history has a million finished runs of two steps, and measures what they cost it.
+// BenchmarkMillionRuns starts a node whose history has a million finished runs of two steps, and
+// measures what they cost it.
 //
 //	go test ./node -run xxx -bench MillionRuns -benchtime 1x
 func BenchmarkMillionRuns(b *testing.B) {
@@ -63,8 +64,8 @@ func BenchmarkMillionRuns(b *testing.B) {
 	}
 }
 
-// BenchmarkRunLists asks a node with 100,000 archived and 10,000 other runs for the lists that the page shows: first when it has read nothing
-// yet, and then again.
+// BenchmarkRunLists asks a node with 100,000 archived and 10,000 other runs for the lists that the
+// page shows: first when it has read nothing yet, and then again.
 //
 //	go test ./node -run xxx -bench RunLists -benchtime 1x
 func BenchmarkRunLists(b *testing.B) {
@@ -119,7 +120,8 @@ func answered(b *testing.B, url string) float64 {
 
 func benchRun(i int) string { return fmt.Sprintf("R%07d", i) }
 
-// manyRuns makes a data directory with so many archived runs, a second apart, and live ones, which wait for a node.
+// manyRuns makes a data directory with so many archived runs, a second apart, and live ones, which
+// wait for a node.
 func manyRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 	b.Helper()
 	blobs := filepath.Join(filepath.Dir(dir), "packs")

@@ -96,8 +96,9 @@ func TestJoinByToken(t *testing.T) {
 	}
 }
 
-// TestPortsRefuseStrangers calls each port with certificates that are none of the mesh, with an older TLS and without it. HTTP and joining
-// ask for a token instead of a certificate, so there a stranger gets a connection, and nothing through it.
+// TestPortsRefuseStrangers calls each port with certificates that are none of the mesh, with an
+// older TLS and without it. HTTP and joining ask for a token instead of a certificate, so there a
+// stranger gets a connection, and nothing through it.
 func TestPortsRefuseStrangers(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "first", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
@@ -109,7 +110,7 @@ func TestPortsRefuseStrangers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, err := n.keys.Now().Authority()
+	own, err := n.keys.Current().Authority()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +147,8 @@ func TestPortsRefuseStrangers(t *testing.T) {
 	}
 }
 
-// TestReplacedDiskCreatesNoMesh: the first machine lost its disk and with it the secret, and is started with its old command line.
+// TestReplacedDiskCreatesNoMesh: the first machine lost its disk and with it the secret, and is
+// started with its old command line.
 func TestReplacedDiskCreatesNoMesh(t *testing.T) {
 	t.Parallel()
 	lost := startNode(t, "first", func(c *Config) { c.Secret = transport.NewSecret().Text() })
@@ -154,7 +156,7 @@ func TestReplacedDiskCreatesNoMesh(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, "second", func(c *Config) { c.Secret, c.Join = lost.keys.Now().Text(), []string{lost.GossipAddress()} })
+	startNode(t, "second", func(c *Config) { c.Secret, c.Join = lost.keys.Current().Text(), []string{lost.GossipAddress()} })
 	testkit.Eventually(t, 30*time.Second, "both nodes know each other", func() bool { return len(lost.gossip.Alive()) == 2 })
 	lost.shutdown(context.Background())
 	back := startNode(t, "first", func(c *Config) {

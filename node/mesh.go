@@ -29,7 +29,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// mesh is how a node finds the others, decides with them, and asks them.
+// mesh holds a node's components for discovery, consensus and requests to peers.
 type mesh struct {
 	gossip      *gossip.Gossip
 	mux         *transport.Mux
@@ -69,8 +69,8 @@ func (n *Node) openMesh() (err error) {
 		HasState:        n.dir.Held(),
 		ClusterID:       id.ClusterID,
 		Logger:          n.log,
-		OnConflict:      n.conflict,
-		OnRefused:       n.refused,
+		OnConflict:      n.onConflict,
+		OnRefused:       n.onRefused,
 		OnJoining:       func(c net.Conn) { n.door.Welcome(n.life, c) },
 		Fetch:           n.fetchManifest,
 	})
@@ -103,7 +103,8 @@ func (n *Node) openMesh() (err error) {
 	return nil
 }
 
-// openLeader makes the half of the node that may lead, and everything that asks the leader.
+// openLeader creates the half of the node that may lead, and the components that send requests to
+// the leader.
 func (n *Node) openLeader() {
 	id := n.dir.Identity()
 	n.coord = leader.New(leader.Config{
@@ -114,11 +115,11 @@ func (n *Node) openLeader() {
 		Awake:      clock.Awake,
 		Trace:      n.trace,
 		Self:       id.NodeID,
-		Settle:     n.settle,
+		Settle:     n.initialRequests,
 		Archive:    n.archive,
 		Fence:      n.fenceFrom,
 		Disks:      n.voterDisks,
-		Tell:       n.tellAlert,
+		Tell:       n.deliverNotification,
 		HandOver:   n.host.TransferLeadershipTo,
 		Vault:      n.keys.Vault,
 		ValuesKeys: func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },
@@ -149,7 +150,7 @@ func (n *Node) openLeader() {
 		Blobs:     n.blobs.Mesh,
 		Jobs:      n.blobJobs,
 		Agent:     func() *agent.Agent { return n.agent },
-		DrainTime: n.drainTime,
+		DrainTime: n.drainContext,
 		Halt:      n.halt,
 		HandOver: func(ctx context.Context) error {
 			return errors.Join(n.logs.HandOver(ctx, n.members.Leaving), n.metrics.HandOver(ctx, n.members.Leaving))
@@ -159,11 +160,13 @@ func (n *Node) openLeader() {
 	n.standings = &members.Standings{Table: n.members, Peers: n.peers, Load: n.load, Waiting: n.removal.Waiting}
 }
 
-// gossipLabel keeps out other programs that use memberlist. Other meshes differ by their cluster id.
+// gossipLabel keeps out other programs that use memberlist. Other meshes differ by their cluster
+// id.
 const gossipLabel = "coflux"
 
-// conflict ends the later of two starts that use one id. The earlier one, which must not end, does not always notice the conflict.
-func (n *Node) conflict(err error) {
+// onConflict stops the later of two starts that use the same node ID. The earlier one, which must
+// keep running, does not always detect the conflict.
+func (n *Node) onConflict(err error) {
 	var c *gossip.ConflictError
 	if errors.As(err, &c) && !(c.Self && c.OtherBoot != "" && c.Boot > c.OtherBoot) {
 		n.log.Error("two nodes use one id", "error", err)
@@ -172,15 +175,16 @@ func (n *Node) conflict(err error) {
 	n.halt(err)
 }
 
-// refused ends a node that was started with the wrong secret. A node that belongs to a mesh already goes on.
-func (n *Node) refused(err error) {
+// onRefused stops a node that was started with the wrong secret. A node that already belongs to a
+// mesh keeps running.
+func (n *Node) onRefused(err error) {
 	if n.dir.Held() {
 		n.log.Error("this node has another secret than the nodes that it was told to join; if it belongs to their mesh, write theirs to a file with 'coflux-node init --data-dir THEIRS --out keys' "+
 			"and give it to this node, while it is stopped, with 'coflux-node init --data-dir "+n.dir.Path()+" --secret-file FILE'", "error", err)
 		return
 	}
 	err = fmt.Errorf("%w; run 'coflux join-token' on a machine of that mesh, and start this node with the variable %s", err, keys.JoinVariable)
-	os.Remove(filepath.Join(n.dir.Path(), keys.SecretFile)) // the next start is to look for another one
+	os.Remove(filepath.Join(n.dir.Path(), keys.SecretFile)) // so that the next start fetches a new secret
 	n.halt(err)
 }
 
@@ -188,10 +192,10 @@ func (n *Node) voters() int {
 	return int(n.store.View().Setting(state.SettingVoters, int64(n.cfg.Voters)))
 }
 
-// settle gives the requests that each new leader makes first.
-func (n *Node) settle() []scheduler.Request {
+// initialRequests returns the requests that each new leader submits first.
+func (n *Node) initialRequests() []scheduler.Request {
 	n.warnOfLockedSecrets()
-	return slices.Concat(n.members.Unseen(), n.access(), modules.AddOptions(n.store.View()), []scheduler.Request{
+	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), modules.AddOptions(n.store.View()), []scheduler.Request{
 		&scheduler.EraseLeftovers{},
 		&scheduler.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
 		&scheduler.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
@@ -199,19 +203,20 @@ func (n *Node) settle() []scheduler.Request {
 	})
 }
 
-// announceEvery is how often a node checks whether there is news about itself or other nodes. Before it belongs to a cluster it checks more often,
-// because two nodes that start at once must not both create one.
+// announceInterval is how often a node checks for changes to itself or other nodes. Until it
+// belongs to a cluster it checks more often, because two nodes that start at the same time must not
+// both create one.
 const (
-	announceEvery = time.Second
-	announceFirst = 200 * time.Millisecond
+	announceInterval        = time.Second
+	initialAnnounceInterval = 200 * time.Millisecond
 )
 
-// announce keeps three things up to date: the cluster id in gossip, the nodes that the supervisor informs when this node has died, and, on the leader,
-// the member table.
+// announce keeps three things up to date: the cluster id in gossip, the nodes that the supervisor
+// informs when this node has died, and, on the leader, the member table.
 func (n *Node) announce(ctx context.Context) {
 	changed, cancel := n.gossip.Subscribe()
 	defer cancel()
-	ticker := time.NewTicker(announceFirst)
+	ticker := time.NewTicker(initialAnnounceInterval)
 	defer ticker.Stop()
 	since := map[string]time.Time{}
 	for {
@@ -219,14 +224,14 @@ func (n *Node) announce(ctx context.Context) {
 		if err := n.gossip.SetMeta(cluster, n.host.HasState()); err != nil {
 			n.log.Warn("gossip does not carry the cluster id", "error", err)
 		}
-		n.members.See(since)
+		n.members.Reconcile(since)
 		select {
 		case <-changed:
-			n.tellSupervisor()
-			n.members.Remember()
+			n.updateSupervisorPeers()
+			n.members.SaveAddresses()
 		case <-ticker.C:
 			if cluster != "" {
-				ticker.Reset(announceEvery)
+				ticker.Reset(announceInterval)
 			}
 		case <-ctx.Done():
 			return
@@ -234,22 +239,23 @@ func (n *Node) announce(ctx context.Context) {
 	}
 }
 
-// useKeys makes the rest of the node use other secrets of the mesh.
+// useKeys switches the rest of the node to new mesh secrets.
 func (n *Node) useKeys(s transport.Secrets) error {
 	if err := n.gossip.UseKeys(keys.GossipKeys(s)); err != nil {
 		return err
 	}
 	n.peers.Close()
 	if l := n.coord.Leader(); l != nil {
-		l.Agents.TellValuesKeys()
+		l.Agents.SendValuesKeys()
 	}
-	n.tellSupervisor()
+	n.updateSupervisorPeers()
 	return nil
 }
 
-// tellSupervisor gives the supervisor the statements that it sends to other nodes when this node has died: that nothing of the present session is alive.
-// A statement names the session, because a late one must not end the next session.
-func (n *Node) tellSupervisor() {
+// updateSupervisorPeers gives the supervisor the statements to send to other nodes if this node
+// dies, which declare that no process of the current session is alive. A statement names the
+// session, because a late one must not end the next session.
+func (n *Node) updateSupervisorPeers() {
 	if n.pool == nil {
 		return
 	}
@@ -257,19 +263,19 @@ func (n *Node) tellSupervisor() {
 	for _, m := range n.gossip.Members() {
 		if m.State == gossip.Alive && !m.Self {
 			statements = append(statements, supervisor.Statement{Network: "tcp", Address: m.PeerAddr,
-				Data: n.keys.Now().Notice(m.ID, peers.GoneRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.GoneWant})
+				Data: n.keys.Current().Notice(m.ID, peers.GoneRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.GoneResponsePrefix})
 		}
 	}
 	n.pool.SetPeers(statements)
 }
 
-// announced is the address at which other nodes look for this one.
+// announced returns the address that this node advertises to other nodes.
 func (n *Node) announced() string {
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
 	return self.Addr
 }
 
-// fetchManifest brings a manifest from the node that announced it.
+// fetchManifest downloads a manifest from the node that announced it.
 func (n *Node) fetchManifest(ctx context.Context, from gossip.Member, hash string) ([]byte, error) {
 	rc, err := n.peers.Get(ctx, from.ID, pathManifest+hash, nil)
 	if err != nil {
@@ -279,12 +285,12 @@ func (n *Node) fetchManifest(ctx context.Context, from gossip.Member, hash strin
 	return io.ReadAll(io.LimitReader(rc, 16<<20))
 }
 
-// load is how busy this node is.
+// load returns this node's current load.
 func (n *Node) load() (l wire.Load) {
 	if n.agent != nil {
 		l.Used, l.Slots = n.agent.Used()
 	}
-	l.Full, l.Divided, l.Copying = n.disk.Room(false) != nil, n.host.Divided(), n.blobJobs.CopiesDue()
+	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Divided(), n.blobJobs.CopiesDue()
 	l.Append, _ = n.host.AppendTime()
 	l.Stopping = n.stopping.Load()
 	l.Machine = n.machine.Use()

@@ -38,16 +38,16 @@ type Node struct {
 	mesh
 	python
 
-	life     context.Context // of the background work
+	life     context.Context // lifetime of the background work
 	stop     context.CancelFunc
 	stopping atomic.Bool    // Stop was called
 	wg       sync.WaitGroup // the background work
 	fatal    chan error
-	once     sync.Once // Stop
+	once     sync.Once // guards shutdown
 	ended    chan struct{}
 }
 
-// New prepares a node: the data directory is locked, the ports are bound, nothing runs.
+// New prepares a node. It locks the data directory and binds the ports, but starts nothing.
 func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	if cfg, err = cfg.complete(); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
-	if err := n.endFormer(); err != nil {
+	if err := n.killLeftoverProcesses(); err != nil {
 		return nil, err
 	}
 	if err := n.openMesh(); err != nil {
@@ -98,7 +98,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	return n, n.modules.Open()
 }
 
-// Start runs the node. When it returns, the node answers, even if there is no quorum yet.
+// Start runs the node. When it returns, the node serves requests, even if there is no quorum yet.
 func (n *Node) Start(ctx context.Context) error {
 	run, member := n.life, n.dir.Held()
 	n.mux.Start()
@@ -143,7 +143,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.http.Handler = keys.BehindProxy(n.cfg.BehindProxy, n.http.Handler)
 	n.serve(n.http, clients)
 	if n.pool != nil {
-		n.pool.SetHashSeed(n.hashSeed()) // if it is known already, no fork server has to start twice
+		n.pool.SetHashSeed(n.hashSeed()) // if the seed is already known, this avoids restarting fork servers
 		if err := n.modules.Start(ctx, run, member); err != nil {
 			return err
 		}
@@ -157,7 +157,8 @@ func (n *Node) Start(ctx context.Context) error {
 	return nil
 }
 
-// Wait returns when the node has stopped: nil after Stop, otherwise why it stopped itself.
+// Wait blocks until the node has stopped. It returns nil after Stop, and otherwise the error that
+// made the node stop itself.
 func (n *Node) Wait() error {
 	select {
 	case err := <-n.fatal:
@@ -168,7 +169,7 @@ func (n *Node) Wait() error {
 	}
 }
 
-// halt ends the node for a reason.
+// halt stops the node with an error.
 func (n *Node) halt(err error) {
 	select {
 	case n.fatal <- err:
@@ -176,13 +177,13 @@ func (n *Node) halt(err error) {
 	}
 }
 
-// Stop drains, hands over the leadership, tells gossip that the node leaves, and ends. The node stays a member (RULES.md 9). ctx bounds the drain, as
-// DrainTimeout does.
+// Stop drains the node, transfers leadership, leaves gossip and shuts down. The node remains a
+// member (RULES.md 9). Both ctx and DrainTimeout bound the drain.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopping.Store(true)
 	if n.agent != nil {
-		n.modules.Forgive()
-		drain, cancel := n.drainTime(ctx)
+		n.modules.MarkCleanShutdown()
+		drain, cancel := n.drainContext(ctx)
 		n.agent.Drain(drain, true)
 		cancel()
 	}
@@ -197,7 +198,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	return nil
 }
 
-// shutdown ends everything in the reverse order of Start.
+// shutdown stops all components in the reverse order of Start.
 func (n *Node) shutdown(ctx context.Context) {
 	n.once.Do(func() {
 		n.stop()
@@ -227,7 +228,7 @@ func (n *Node) shutdown(ctx context.Context) {
 	})
 }
 
-// release gives back what New took.
+// release frees the resources that New acquired.
 func (n *Node) release() {
 	for _, ln := range []net.Listener{n.peerLn, n.httpLn} {
 		if ln != nil {
@@ -254,8 +255,8 @@ func (n *Node) release() {
 	}
 }
 
-// drainTime bounds how long a drain waits for the running executions.
-func (n *Node) drainTime(ctx context.Context) (context.Context, context.CancelFunc) {
+// drainContext returns a context that bounds how long a drain waits for running executions.
+func (n *Node) drainContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if n.cfg.DrainTimeout > 0 {
 		return context.WithTimeout(ctx, n.cfg.DrainTimeout)
 	}

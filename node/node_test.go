@@ -74,7 +74,8 @@ func module(t *testing.T, name, code string) string {
 	return dir
 }
 
-// patiently asks again while there is no leader, as clients do. On a busy machine, an election can take longer than a node waits for it.
+// patiently asks again while there is no leader, as clients do. On a busy machine, an election can
+// take longer than a node waits for it.
 func patiently[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

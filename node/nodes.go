@@ -21,10 +21,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// nodes are the nodes of the mesh, for the HTTP interface.
+// nodes exposes the mesh's nodes to the HTTP API.
 type nodes struct{ *Node }
 
-// List shows the mesh as this node sees it. Gossip says which nodes are there, Raft says which vote, and each node says how busy it is.
+// List returns this node's view of the mesh. Membership comes from gossip, voting status from Raft,
+// and load from each node.
 func (n nodes) List(ctx context.Context) apitype.Nodes {
 	leader, term, _ := n.host.Leader()
 	out := apitype.Nodes{
@@ -74,7 +75,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		out.Nodes = append(out.Nodes, gone)
 	}
 	for i := range out.Nodes {
-		out.Nodes[i].Past = past(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
+		out.Nodes[i].Past = isPast(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
 	}
 	out.Drains = api.Drains(n.store.View())
 	out.Nodes = withResources(view, withSilence(view, out.Nodes))
@@ -86,19 +87,20 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	for i := range out.Nodes {
 		out.Nodes[i].Leaving = now.Leaving[out.Nodes[i].ID]
 	}
-	out.Faults = n.askLoad(ctx, out.Nodes)
+	out.Faults = n.queryLoad(ctx, out.Nodes)
 	return out
 }
 
-// pastAfter is how long a node without a vote may be away before lists leave it out.
+// pastAfter is how long a non-voting node may be away before lists omit it.
 const pastAfter = 24 * time.Hour
 
-// past tells whether a node was probably a container or a machine that does not come back.
-func past(row *state.Member, n apitype.Node, now time.Time) bool {
+// isPast reports whether a node was probably a container or machine that will not return.
+func isPast(row *state.Member, n apitype.Node, now time.Time) bool {
 	return row != nil && row.AwaySince > 0 && n.State == "gone" && (n.Role == "replica" || n.Role == "none") && now.Sub(time.UnixMilli(row.AwaySince)) > pastAfter
 }
 
-// withSilence marks the nodes that are out of contact while they run something. It also lists those that gossip has forgotten.
+// withSilence marks the nodes that are out of contact while running executions. It also adds those
+// that gossip no longer lists.
 func withSilence(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for s := range view.Sessions() {
 		if s.SilentSince == 0 || s.State == state.SessionLost {
@@ -114,9 +116,10 @@ func withSilence(view *state.View, nodes []apitype.Node) []apitype.Node {
 	return nodes
 }
 
-// withResources adds what the sessions of the nodes say: resources and how much of them is in use, tags, and whether they drain.
+// withResources adds information from the nodes' sessions: resources and their usage, tags, and
+// drain status.
 func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
-	stock := scheduler.NewStock(view)
+	stock := scheduler.NewAllocations(view)
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
@@ -148,8 +151,9 @@ func describe(m gossip.Member, role string, content []byte) apitype.Node {
 	return node
 }
 
-// askLoad fills in the slots of the nodes that answer within a moment, and gathers the faults that they see.
-func (n nodes) askLoad(ctx context.Context, list []apitype.Node) []apitype.Fault {
+// queryLoad fills in the slots of the nodes that respond promptly, and returns the faults that they
+// report.
+func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fault {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -177,16 +181,17 @@ func (n nodes) askLoad(ctx context.Context, list []apitype.Node) []apitype.Fault
 	}
 	wg.Wait()
 	var out []apitype.Fault
-	for _, f := range wire.Together(faults) {
+	for _, f := range wire.MergeFaults(faults) {
 		out = append(out, apitype.Fault{Kind: f.Kind, Node: f.Node, Text: f.Text, Since: time.Now().Add(-f.For).UnixMilli()})
 	}
 	return out
 }
 
-// Standing tells how many more nodes the mesh may lose.
+// Standing reports how many more nodes the mesh can lose.
 func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.standings.Now(ctx) }
 
-// PassOn gives a client's request to another node by its peer port, as its HTTP port may be reachable for clients only.
+// PassOn forwards a client's request to another node's peer port, because its HTTP port may be
+// reachable only by clients.
 func (n nodes) PassOn(w http.ResponseWriter, r *http.Request, id string) error {
 	if id == "" {
 		leader, _, self := n.host.Leader()
@@ -195,13 +200,14 @@ func (n nodes) PassOn(w http.ResponseWriter, r *http.Request, id string) error {
 		}
 		id = leader
 	}
-	return api.PassTo(id, n.peers.Patient, w, r)
+	return api.ProxyTo(id, n.peers.Patient, w, r)
 }
 
-// readyPatience is how long the question whether a node is ready may wait.
-const readyPatience = 2 * time.Second
+// readyTimeout bounds a readiness check.
+const readyTimeout = 2 * time.Second
 
-// Ready reads as any client would: only then is it certain that this node has what the others have.
+// Ready performs a read as a client would, which is the only way to be sure that this node has
+// caught up with the others.
 func (n nodes) Ready(ctx context.Context) (bool, string) {
 	id, _, self := n.host.Leader()
 	switch {
@@ -210,7 +216,7 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 	case self && n.coord.Leader() == nil:
 		return false, "this node is about to lead"
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyPatience)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	view, err := n.router.Linear(ctx)
 	var refused *apitype.Error

@@ -24,7 +24,7 @@ func TestNodesOfThePast(t *testing.T) {
 		"never away":             {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
 		"unknown":                {nil, apitype.Node{Role: "none", State: "gone"}, false},
 	} {
-		if got := past(tt.row, tt.node, now); got != tt.want {
+		if got := isPast(tt.row, tt.node, now); got != tt.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

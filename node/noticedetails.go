@@ -15,45 +15,47 @@ import (
 )
 
 const (
-	// detailed is how many failed runs of a notice get the lines that they printed last, lastLines how many each, and lineWidth how long.
-	detailed, lastLines, lineWidth = 5, 10, 300
-	// linesPatience is how long a notice waits for these lines.
-	linesPatience = 3 * time.Second
+	// maxDetailedRuns is how many failed runs in a notification include their last output lines.
+	// maxOutputLines is the number of lines per run, and maxLineWidth the length of each.
+	maxDetailedRuns, maxOutputLines, maxLineWidth = 5, 10, 300
+	// outputTimeout is how long a notification waits for those lines.
+	outputTimeout = 3 * time.Second
 )
 
-// withDetails adds to a notice what people need to understand a failure: the page of the run, the call that has failed, and what it printed last.
+// withDetails adds context for failures to a notification: the run's URL in the web UI, the failed
+// call, and its last output.
 func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
-	var notice scheduler.NoticeContent
-	if json.Unmarshal(content, &notice) != nil {
-		return content // the receiver says what is wrong with it
+	var notification scheduler.NotificationContent
+	if json.Unmarshal(content, &notification) != nil {
+		return content // the receiver reports the error
 	}
-	ctx, cancel := context.WithTimeout(ctx, linesPatience)
+	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
 	view, failed := n.store.View(), 0
-	for i := range notice.Events {
-		e := &notice.Events[i]
+	for i := range notification.Events {
+		e := &notification.Events[i]
 		if e.Run == "" {
 			continue
 		}
-		e.Link = n.pageOf(e.Run, e.Workspace)
-		if e.Kind != scheduler.AlertFailed || failed == detailed {
+		e.Link = n.runURL(e.Run, e.Workspace)
+		if e.Kind != scheduler.AlertFailed || failed == maxDetailedRuns {
 			continue
 		}
 		failed++
 		if origin := scheduler.Origin(view, e.Run); origin != nil {
-			e.Call = callText(view, origin)
-			e.Output = strings.Join(n.printedLast(ctx, origin), "\n")
+			e.Call = formatCall(view, origin)
+			e.Output = strings.Join(n.lastOutput(ctx, origin), "\n")
 		}
 	}
-	text, err := json.Marshal(notice)
+	text, err := json.Marshal(notification)
 	if err != nil {
 		return content
 	}
 	return text
 }
 
-// pageOf is the address of the page about a run.
-func (n *Node) pageOf(run, workspace string) string {
+// runURL returns the URL of a run in the web UI.
+func (n *Node) runURL(run, workspace string) string {
 	base := n.URL()
 	if names := n.cfg.AllowHosts; len(n.cfg.BehindProxy) > 0 && len(names) > 0 {
 		base = "https://" + names[0]
@@ -61,9 +63,10 @@ func (n *Node) pageOf(run, workspace string) string {
 	return base + "/#/run/" + url.PathEscape(run) + "?" + url.Values{"workspace": {workspace}}.Encode()
 }
 
-// callText writes the call of an execution with the arguments that are short texts, numbers, dates, paths and the like, as in read("b.csv"), and its step. Notices leave the mesh, so
-// they have neither dicts nor shell commands, in which there may be passwords.
-func callText(v *state.View, e *state.Execution) string {
+// formatCall formats an execution's call and step, showing the arguments that are short strings,
+// numbers, dates, paths and the like, as in read("b.csv"). Notifications leave the mesh, so they
+// omit dicts and shell commands, which may contain passwords.
+func formatCall(v *state.View, e *state.Execution) string {
 	step := v.Step(state.StepID{Run: e.Run, Number: e.Step})
 	if step == nil {
 		return ""
@@ -79,17 +82,18 @@ func callText(v *state.View, e *state.Execution) string {
 	return fmt.Sprintf("%s(%s), step %s:%d", e.Target, strings.Join(arguments, ", "), e.Run, e.Step)
 }
 
-// printedLast gives the newest lines of an execution's log, as far as they can be read in time.
-func (n *Node) printedLast(ctx context.Context, e *state.Execution) (lines []string) {
-	page, err := n.logs.Query(ctx, journal.Query{RunID: e.Run, ExecutionID: e.ID().String(), Last: lastLines})
+// lastOutput returns the last lines of an execution's log, to the extent that they can be read in
+// time.
+func (n *Node) lastOutput(ctx context.Context, e *state.Execution) (lines []string) {
+	page, err := n.logs.Query(ctx, journal.Query{RunID: e.Run, ExecutionID: e.ID().String(), Last: maxOutputLines})
 	if err != nil {
 		n.log.Warn("a notice goes without the last lines of its run", "run", e.Run, "error", err)
 		return nil
 	}
-	for _, entry := range page.Entries[max(0, len(page.Entries)-lastLines):] {
+	for _, entry := range page.Entries[max(0, len(page.Entries)-maxOutputLines):] {
 		line := []rune(strings.ReplaceAll(journal.Text(entry), "\n", " "))
-		if len(line) > lineWidth {
-			line = append(line[:lineWidth-1], '…')
+		if len(line) > maxLineWidth {
+			line = append(line[:maxLineWidth-1], '…')
 		}
 		lines = append(lines, string(line))
 	}

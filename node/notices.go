@@ -12,28 +12,28 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// tellAlert delivers a notice to the address of its alert.
-func (n *Node) tellAlert(ctx context.Context, notice *state.Notice) error {
-	if notice.Alert == scheduler.DeskAlert {
-		server, err := api.MailServer(n.store.View(), n.keys.Vault, notice.Workspace)
+// deliverNotification delivers a notification to its alert's destination.
+func (n *Node) deliverNotification(ctx context.Context, notification *state.Notification) error {
+	if notification.Alert == scheduler.DeskAlert {
+		server, err := api.MailServer(n.store.View(), n.keys.Vault, notification.Workspace)
 		if err != nil {
 			return err
 		}
-		return server.TellDesk(ctx, notice.ID, notice.CreatedAt, notice.Content)
+		return server.SendDeskMail(ctx, notification.ID, notification.CreatedAt, notification.Content)
 	}
-	a := n.store.View().Alert(notice.Workspace, notice.Alert)
+	a := n.store.View().Alert(notification.Workspace, notification.Alert)
 	if a == nil {
-		return nil // it was deleted meanwhile
+		return nil // the alert has since been deleted
 	}
-	told := *notice
-	told.Content = n.withDetails(ctx, notice.Content)
-	notice = &told
+	withContext := *notification
+	withContext.Content = n.withDetails(ctx, notification.Content)
+	notification = &withContext
 	if a.Calls != "" {
 		address, err := notify.Workflow(a.Calls)
 		if err != nil {
 			return err
 		}
-		return n.startForNotice(ctx, a, address, notice)
+		return n.startForNotification(ctx, a, address, notification)
 	}
 	text, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
 	if err != nil {
@@ -44,13 +44,13 @@ func (n *Node) tellAlert(ctx context.Context, notice *state.Notice) error {
 		return err
 	}
 	if address.Module != "" {
-		return n.startForNotice(ctx, a, address, notice)
+		return n.startForNotification(ctx, a, address, notification)
 	}
-	return address.Deliver(ctx, notice.Content)
+	return address.Deliver(ctx, notification.Content)
 }
 
-// workspaceWith gives the first workspace by name in which a workflow is registered, nil if there is none. The result does not depend on which node
-// leads.
+// workspaceWith returns the first workspace, by name, in which a workflow is registered, or nil if
+// there is none. The result does not depend on which node is the leader.
 func workspaceWith(v *state.View, project, module, target string) *state.Workspace {
 	for w := range v.Workspaces(project) {
 		if v.Workflow(w.ID, module, target) != nil {
@@ -60,8 +60,9 @@ func workspaceWith(v *state.View, project, module, target string) *state.Workspa
 	return nil
 }
 
-// startForNotice runs a workflow with the notice as its argument. The id of the notice is the idempotency key, so the workflow runs once.
-func (n *Node) startForNotice(ctx context.Context, a *state.Alert, to notify.Address, notice *state.Notice) error {
+// startForNotification runs a workflow with the notification as its argument. The notification's ID
+// is the idempotency key, so the workflow runs once.
+func (n *Node) startForNotification(ctx context.Context, a *state.Alert, to notify.Address, notification *state.Notification) error {
 	workspace := a.Workspace
 	if workspace == "" {
 		w := workspaceWith(n.store.View(), n.cfg.Project, to.Module, to.Target)
@@ -73,7 +74,7 @@ func (n *Node) startForNotice(ctx context.Context, a *state.Alert, to notify.Add
 		}
 		workspace = w.ID
 	}
-	texts, err := to.Arguments(notice.Content)
+	texts, err := to.Arguments(notification.Content)
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func (n *Node) startForNotice(ctx context.Context, a *state.Alert, to notify.Add
 		arguments = append(arguments, value)
 	}
 	id := ulid.MustNew(uint64(n.coord.Leader().LogTime()), ulid.DefaultEntropy()).String()
-	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: id, Workspace: workspace, Module: to.Module, Target: to.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notice.ID})
+	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: id, Workspace: workspace, Module: to.Module, Target: to.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notification.ID})
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/prom"
 )
 
-// ports are the ports of a node, except for that of gossip, which opens its own.
+// ports holds a node's listeners and servers, except for gossip, which opens its own port.
 type ports struct {
 	peerLn, httpLn net.Listener
 	rpc, http      *http.Server
@@ -37,7 +37,7 @@ func (n *Node) listen() (err error) {
 	return nil
 }
 
-// remedyFor says what to change if a port cannot be opened.
+// remedyFor returns advice for a port that cannot be opened.
 func remedyFor(err error, flag string) string {
 	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EACCES) {
 		return "choose another with " + flag
@@ -47,12 +47,12 @@ func remedyFor(err error, flag string) string {
 
 func port(ln net.Listener) int { return ln.Addr().(*net.TCPAddr).Port }
 
-// GossipAddress is the address for --join on other nodes.
+// GossipAddress returns the address for --join on other nodes.
 func (n *Node) GossipAddress() string {
 	return net.JoinHostPort(n.cfg.BindAddress(), strconv.Itoa(n.gossip.BoundPort()))
 }
 
-// HTTPAddress is where the interface for clients is.
+// HTTPAddress returns the listen address of the HTTP API.
 func (n *Node) HTTPAddress() string { return n.httpLn.Addr().String() }
 
 func (n *Node) serve(s *http.Server, ln net.Listener) {
@@ -63,10 +63,10 @@ func (n *Node) serve(s *http.Server, ln net.Listener) {
 	})
 }
 
-// openServers makes what answers clients and other nodes.
+// openServers creates the servers for clients and for other nodes.
 func (n *Node) openServers() {
 	n.api = newAPI(n)
 	log := n.log.Named("rpc")
-	n.rpc = peers.NewServer(n.members.Self, log, peers.Leading(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs),
+	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs),
 		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathKeepLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathKeepMetrics), n.replacer.Routes(), n.removal.Routes(), n.standings.Routes(), members.ServeLoad(n.load), n.routes())
 }

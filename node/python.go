@@ -14,20 +14,22 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// python is the half of a node that runs executions. pool and agent are nil on a machine without Python.
+// python is the half of a node that runs executions. pool and agent are nil on a machine without
+// Python.
 type python struct {
 	pool    *pyexec.Pool
 	agent   *agent.Agent
 	modules *modules.Modules
 }
 
-// boot marks the processes of this start.
+// boot returns the identifier that marks the processes of this start.
 func (n *Node) boot() string { id := n.dir.Identity(); return id.NodeID + "/" + id.Boot }
 
 // hashSeed returns the PYTHONHASHSEED of the mesh, or 0 until the node has joined one.
 func (n *Node) hashSeed() uint32 { return pyexec.HashSeedOf(n.host.ClusterID()) }
 
-// newModules makes the part that serves code. Without Python, it only reads the manifests of other nodes.
+// newModules creates the component that serves code. Without Python, it only reads the manifests of
+// other nodes.
 func (n *Node) newModules() *modules.Modules {
 	return &modules.Modules{
 		Settings: n.cfg.Settings,
@@ -46,12 +48,13 @@ func (n *Node) newModules() *modules.Modules {
 	}
 }
 
-// openAgent makes the half that runs Python. If the machine has no Python, a node without modules of its own goes on without it.
+// openAgent creates the half of the node that runs Python. If the machine has no Python, a node
+// with no modules of its own continues without it.
 func (n *Node) openAgent() (err error) {
-	pool, err := n.cfg.Pool(n.dir.Path(), n.boot(), n.log, func(execution string) { n.trace.At(execution, "execute_written") })
+	pool, err := n.cfg.Pool(n.dir.Path(), n.boot(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
 	if err != nil && len(n.cfg.Repos) == 0 {
 		level := hclog.Info
-		if n.cfg.Python != "" || n.cfg.RunAs != "" || len(n.cfg.Adapter) > 0 { // these settings ask for Python
+		if n.cfg.Python != "" || n.cfg.RunAs != "" || len(n.cfg.Adapter) > 0 { // these settings imply Python
 			level = hclog.Warn
 		}
 		n.log.Log(level, "this node runs nothing that is deployed", "reason", err)
@@ -84,7 +87,7 @@ func (n *Node) openAgent() (err error) {
 		Trace:          n.trace,
 		Dial:           n.router.Open,
 		Streams:        n.streams(),
-		Announce:       n.tellSupervisor,
+		Announce:       n.updateSupervisorPeers,
 		Results:        kept,
 		PauseSchedules: n.cfg.PauseSchedules,
 		Deserted:       func() bool { return len(n.members.Others()) == 0 && !n.host.Alone() },

@@ -82,7 +82,8 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	})
 }
 
-// A dead node that had the only copy of a value stays a member until a person says that its disk is lost.
+// A dead node that had the only copy of a value stays a member until a person says that its disk is
+// lost.
 func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	t.Parallel()
 	quick := func(c *Config) { c.stableFor = time.Second }
@@ -113,7 +114,8 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	gone(t, first, id)
 }
 
-// A removal that waits can be cancelled: the node goes on as before, and the next removal begins anew.
+// A removal that waits can be cancelled: the node goes on as before, and the next removal begins
+// anew.
 func TestRemovalIsCancelled(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})

@@ -18,8 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestReplaceSecret gives three nodes a new secret while a client with an older token asks all the time. Afterwards the old secret and what
-// follows from it are worth nothing, also to a node that was stopped meanwhile.
+// TestReplaceSecret gives three nodes a new secret while a client with an older token asks all the
+// time. Afterwards the old secret and what follows from it are worth nothing, also to a node that
+// was stopped meanwhile.
 func TestReplaceSecret(t *testing.T) {
 	t.Parallel()
 	old := transport.NewSecret()
@@ -72,7 +73,7 @@ func TestReplaceSecret(t *testing.T) {
 	if err != nil || asked[0] < 10 || asked[1] < 10 || asked[2] < 10 {
 		t.Fatalf("%v; %v requests were made meanwhile", err, asked)
 	}
-	present := nodes[0].keys.Now()
+	present := nodes[0].keys.Current()
 	for _, n := range nodes {
 		if s := n.keys.Secrets(); s.Now != present || s.Now == old || len(s.Accepted()) != 1 {
 			t.Errorf("%s has another secret, or still accepts the old one", n.cfg.Name)
@@ -101,7 +102,7 @@ func TestReplaceSecret(t *testing.T) {
 		secured(c)
 		c.DataDir, c.Join = nodes[2].dir.Path(), []string{nodes[0].GossipAddress()}
 	})
-	if back.keys.Now() != present {
+	if back.keys.Current() != present {
 		t.Error("a restarted node uses the secret of its settings instead of the present one")
 	}
 	back.shutdown(context.Background())
@@ -111,7 +112,8 @@ func TestReplaceSecret(t *testing.T) {
 	}
 }
 
-// TestInterruptedReplacement asks again after the node that replaces the secret has died between two steps, at the same and at another node.
+// TestInterruptedReplacement asks again after the node that replaces the secret has died between
+// two steps, at the same and at another node.
 func TestInterruptedReplacement(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
@@ -124,14 +126,14 @@ func TestInterruptedReplacement(t *testing.T) {
 		have := a.keys.Secrets()
 		next := have.With(transport.NewSecret())
 		steps := []transport.Secrets{next, next.Using(), next.Using().Done()}
-		if err := errors.Join(a.keys.Take(steps[0]), b.keys.Take(steps[0])); err != nil {
+		if err := errors.Join(a.keys.ApplyStep(steps[0]), b.keys.ApplyStep(steps[0])); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.keys.Take(steps[1]); err != nil {
+		if err := a.keys.ApplyStep(steps[1]); err != nil {
 			t.Fatal(err)
 		}
 		if i > 1 {
-			if err := errors.Join(b.keys.Take(steps[1]), a.keys.Take(steps[2])); err != nil {
+			if err := errors.Join(b.keys.ApplyStep(steps[1]), a.keys.ApplyStep(steps[2])); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -22,8 +22,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// BenchmarkRestart measures how long a node takes to serve again after 100,000 runs, which are all still in memory: after its
-// process was killed, and after a clean stop.
+// BenchmarkRestart measures how long a node takes to serve again after 100,000 runs, which are all
+// still in memory: after its process was killed, and after a clean stop.
 //
 //	go test ./node -run xxx -bench Restart -benchtime 1x
 func BenchmarkRestart(b *testing.B) {
@@ -40,7 +40,8 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
-// processorTime is what this process has used: on a busy machine it says more than the time that has passed.
+// processorTime is what this process has used: on a busy machine it says more than the time that
+// has passed.
 func processorTime(b *testing.B) float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -73,7 +74,8 @@ func restart(b *testing.B, dir string) (seconds float64) {
 	return seconds
 }
 
-// generate makes the log of a lone node that has finished so many runs, batch after batch, as its leader would write it.
+// generate makes the log of a lone node that has finished so many runs, batch after batch, as its
+// leader would write it.
 func generate(b *testing.B, path string, runs int) {
 	b.Helper()
 	dir, err := consensus.OpenDir(path)

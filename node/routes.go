@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 )
 
-// The paths that a node serves to the others on the peer port, beside those of the packages below.
+// Paths that a node serves on the peer port, in addition to those of its subpackages.
 const (
 	pathManifest = "/v1/manifest/" // GET a manifest by hash
 	pathAudit    = "/v1/audit"     // POST a query of this node's audit log
@@ -27,9 +27,9 @@ func (n *Node) routes() peers.Routes {
 			_, _ = w.Write(content)
 		},
 		"POST " + pathAudit: peers.Answer(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
-		// Requests of clients that another node has passed on, which has looked at their host.
+		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {
-			if !api.PassedOn(r) {
+			if !api.HasForwardedHeader(r) {
 				http.NotFound(w, r)
 				return
 			}

@@ -16,8 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// TestIdleStrangers opens many connections to each port that say nothing, or never end what they begin with. Clients are served meanwhile, and
-// the node closes the others.
+// TestIdleStrangers opens many connections to each port that say nothing, or never end what they
+// begin with. Clients are served meanwhile, and the node closes the others.
 func TestIdleStrangers(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "n", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
@@ -54,7 +54,8 @@ func TestIdleStrangers(t *testing.T) {
 	open.Wait()
 }
 
-// TestForgedWebSocket claims that a message is longer than any memory. That once ended a server of another project.
+// TestForgedWebSocket claims that a message is longer than any memory. That once ended a server of
+// another project.
 func TestForgedWebSocket(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "n", func(*Config) {})

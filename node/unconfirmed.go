@@ -8,19 +8,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// unconfirmed answers reads on a node that has had no contact to a leader since it started. Such a node does not know which entries of its log are
-// committed, so Raft applies none. They are applied to a separate copy, because the next leader may replace the last of them, and a replica that had
-// applied those could not go on.
+// unconfirmed serves reads on a node that has had no contact with a leader since it started. Such a
+// node cannot determine which entries of its log are committed, so Raft applies none. They are
+// applied to a separate copy, because the next leader may replace the last entries, and a replica
+// that had applied those could not continue.
 type unconfirmed struct {
 	mu     sync.Mutex   // guards the rest
 	copy   *state.Store // nil until the first read
-	behind time.Time    // since when there is a leader and the replica still replays
+	behind time.Time    // when the replica, still replaying, was first seen with a leader
 }
 
-// staleLimit is how long the replica may replay before readers get it as it is.
-const staleLimit = 5 * time.Second
+// maxReplayWait is how long the replica may replay before reads use it regardless.
+const maxReplayWait = 5 * time.Second
 
-// staleView gives the state that this node holds now, and how long ago it was up to date, negative if it never was.
+// staleView returns this node's current state and how long ago it was up to date, or a negative
+// duration if it never was.
 func (n *Node) staleView() (*state.View, time.Duration, error) {
 	contact := n.host.Contact()
 	n.unconfirmed.mu.Lock()
@@ -36,11 +38,11 @@ func (n *Node) staleView() (*state.View, time.Duration, error) {
 		}
 		return l.copy.View(), sinceLastEntry(l.copy.View()), nil
 	}
-	if l.copy != nil { // until the replica has caught up, so that no reader sees the state go back
+	if l.copy != nil { // use the copy until the replica catches up, so reads never go back
 		if l.behind.IsZero() {
 			l.behind = time.Now()
 		}
-		if n.store.Index() < l.copy.Index() && time.Since(l.behind) < staleLimit {
+		if n.store.Index() < l.copy.Index() && time.Since(l.behind) < maxReplayWait {
 			return l.copy.View(), sinceLastEntry(l.copy.View()), nil
 		}
 		l.copy = nil

@@ -16,19 +16,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
-// Upgrade says what happens when this version of the program opens the data of a node.
+// Upgrade describes what happens when this version of the program opens a node's data.
 type Upgrade struct {
-	// Former says that the data has the first format, whose nodes do not encrypt their traffic. They cannot work beside newer ones.
+	// Former reports that the data is in the first format, whose nodes do not encrypt their traffic
+	// and cannot run alongside newer ones.
 	Former bool
-	// Nodes is how many the mesh has.
+	// Nodes is the number of nodes in the mesh.
 	Nodes int
-	// Converts says that workflows get the options that are only in their definitions.
+	// Converts reports that workflows will receive options that are so far only in their
+	// definitions.
 	Converts bool
-	// Needs is what a person has to do first, nil for nothing.
+	// Needs describes what the operator must do first, or is nil.
 	Needs error
 }
 
-// CheckUpgrade reads the data directory of a node, which may be running, and changes nothing in it.
+// CheckUpgrade inspects the data directory of a node, which may be running, without modifying it.
 func CheckUpgrade(cfg Config) (u Upgrade, err error) {
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, "lineage")); err != nil {
 		return u, fmt.Errorf("%s is not the data directory of a node: check --data-dir", cfg.DataDir)
@@ -42,25 +44,25 @@ func CheckUpgrade(cfg Config) (u Upgrade, err error) {
 }
 
 func (c Config) checkCopy() (u Upgrade, err error) {
-	place, err := os.MkdirTemp("", "coflux-check-")
+	tmpDir, err := os.MkdirTemp("", "coflux-check-")
 	if err != nil {
 		return u, err
 	}
-	defer os.RemoveAll(place)
+	defer os.RemoveAll(tmpDir)
 	for _, part := range []string{"lineage", keys.SecretFile} {
 		text, err := os.ReadFile(filepath.Join(c.DataDir, part))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(place, part), text, 0o600)
+			err = os.WriteFile(filepath.Join(tmpDir, part), text, 0o600)
 		}
 		if err != nil && !(part == keys.SecretFile && errors.Is(err, fs.ErrNotExist)) {
 			return u, err
 		}
 	}
-	if err := os.CopyFS(filepath.Join(place, "raft"), os.DirFS(filepath.Join(c.DataDir, "raft"))); err != nil {
+	if err := os.CopyFS(filepath.Join(tmpDir, "raft"), os.DirFS(filepath.Join(c.DataDir, "raft"))); err != nil {
 		return u, err
 	}
 	tables := state.New()
-	data, err := consensus.OpenOffline(place, consensus.StoreMachine(tables), hclog.NewNullLogger())
+	data, err := consensus.OpenOffline(tmpDir, consensus.StoreMachine(tables), hclog.NewNullLogger())
 	if err != nil {
 		return u, err
 	}
@@ -72,7 +74,7 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
 	u.Nodes, u.Converts = len(live), len(modules.AddOptions(view)) > 0
 	u.Former = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
-	if c.DataDir = place; !Loopback(c.BindAddress()) {
+	if c.DataDir = tmpDir; !Loopback(c.BindAddress()) {
 		_, u.Needs = c.MeshSecrets()
 	}
 	return u, nil

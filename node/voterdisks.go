@@ -9,13 +9,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// voterDisks asks the voters how full and how fast their disks are.
+// voterDisks queries the voters for the usage and speed of their disks.
 func (n *Node) voterDisks(ctx context.Context) leader.VoterDisks {
-	ctx, cancel := context.WithTimeout(ctx, leader.DiskEvery)
+	ctx, cancel := context.WithTimeout(ctx, leader.DiskCheckInterval)
 	defer cancel()
 	d := leader.VoterDisks{Self: n.load(), Others: map[string]wire.Load{}}
 	_, d.Appends = n.host.AppendTime()
-	var mu sync.Mutex // guards d.others
+	var mu sync.Mutex // guards d.Others
 	var wg sync.WaitGroup
 	for _, s := range n.host.Servers() {
 		if !s.Voter {

@@ -67,7 +67,8 @@ def t():
 	}
 }
 
-// Threading's own handler of forks is spared only the fork of the executor: in one it works as always, also when user code forks.
+// Threading's own handler of forks is spared only the fork of the executor: in one it works as
+// always, also when user code forks.
 func TestThreadsOfExecutors(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -101,7 +102,8 @@ def t():
 	}
 }
 
-// What cannot be forked is said in a sentence, and works all the same; other modules are not touched by it.
+// What cannot be forked is said in a sentence, and works all the same; other modules are not
+// touched by it.
 func TestUnfitModules(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ code, want string }{
@@ -178,7 +180,7 @@ func TestUnfitModules(t *testing.T) {
 				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "well"}, 1
 			}, func(p *Pool) {
 				if name == "hang" {
-					p.aheadLimit = 10 * time.Second
+					p.preloadTimeout = 10 * time.Second
 				}
 			})
 			if _, err := e.pool.Discover(context.Background()); err != nil {
@@ -199,7 +201,8 @@ func TestUnfitModules(t *testing.T) {
 	}
 }
 
-// GNU's OpenMP library waits for ever in a fork for the threads that it has had before. It has as many as a task needs processors.
+// GNU's OpenMP library waits forever in a fork for the threads that it has had before. It has as
+// many as a task needs processors.
 func TestOpenMPBeforeAFork(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -241,7 +244,8 @@ def bounded():
 	}
 }
 
-// A node imports modules to know them. That must not empty the files that they open, and the log of a run says that its steps do.
+// A node imports modules to know them. That must not empty the files that they open, and the log of
+// a run says that its steps do.
 func TestFilesThatImportsOpen(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"result.csv": "yesterday", "m.py": "import os\nout = open(os.path.join(os.path.dirname(__file__), 'result.csv'), 'w')\n" + someTask})
@@ -297,7 +301,8 @@ func TestForkServerOfAModuleDies(t *testing.T) {
 	}
 }
 
-// New code gets a new fork server, a module that did not change keeps its own, and so does one that is broken.
+// New code gets a new fork server, a module that did not change keeps its own, and so does one that
+// is broken.
 func TestReloadOfForkServers(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(executorTestEnv) == "spawn" {
@@ -368,7 +373,8 @@ func TestManyModules(t *testing.T) {
 	}
 }
 
-// An import finds the directory of the node, whether a process ahead makes it or the execution itself.
+// An import finds the directory of the node, whether a process ahead makes it or the execution
+// itself.
 func TestImportsSeeOneDirectory(t *testing.T) {
 	t.Parallel()
 	kinds := []struct {
@@ -417,7 +423,8 @@ def look():
 	}
 }
 
-// A module finds the arguments that a script has, and may choose the directory of its functions when it is imported.
+// A module finds the arguments that a script has, and may choose the directory of its functions
+// when it is imported.
 func TestModulesAreLikeScripts(t *testing.T) {
 	t.Parallel()
 	const look = `
@@ -458,7 +465,8 @@ def look():
 	}
 }
 
-// Libraries look at some variables when they are imported, so an execution that has its own imports its module itself.
+// Libraries look at some variables when they are imported, so an execution that has its own imports
+// its module itself.
 func TestAnEnvironmentIsThereBeforeTheImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": "import os\nfrom coflux import task\nearly = os.environ.get('GPUS')\n" +

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// What a shell command leaves in the background goes on, as with cron, until the node ends. If its execution is cancelled, all ends at once.
+// What a shell command leaves in the background goes on, as with cron, until the node ends. If its
+// execution is cancelled, all ends at once.
 func TestBackground(t *testing.T) { eachWay(t, background) }
 
 func background(t *testing.T, way func(*Config)) {
@@ -58,7 +59,8 @@ func TestACancelledCommandIsAsked(t *testing.T) {
 	}
 }
 
-// A process whose mark cannot be seen, as that of another user, may keep the command's output. The execution ends all the same.
+// A process whose mark cannot be seen, as that of another user, may keep the command's output. The
+// execution ends all the same.
 func TestBackgroundWithoutAMark(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
@@ -74,7 +76,8 @@ time.sleep(600)"' &`
 	}
 }
 
-// What a command prints in the background after its end is lost, unless the command waits for it: node/docs/cron.md says so.
+// What a command prints in the background after its end is lost, unless the command waits for it:
+// node/docs/cron.md says so.
 func TestOutputOfTheBackground(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })

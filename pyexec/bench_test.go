@@ -42,7 +42,8 @@ func report(b *testing.B, took []time.Duration) {
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-µs")
 }
 
-// BenchmarkHello is a workflow that calls one task, one after the other without a pause: refilling competes with it.
+// BenchmarkHello is a workflow that calls one task, one after the other without a pause: refilling
+// competes with it.
 func BenchmarkHello(b *testing.B) {
 	e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, ahead })
 	var took []time.Duration
@@ -56,10 +57,11 @@ func BenchmarkHello(b *testing.B) {
 	report(b, took)
 }
 
-// BenchmarkSaturated keeps 8 executions going. Beside it is what the machine does at that moment: how many processes a
-// Python that has imported the package forks, and reaps, a second: eight at a time, which keeps two processors busy; one after the
-// other; and eight at a time when each first runs a body that it reads from a pipe and answers, without anything that supervises or
-// schedules it, or reads its output.
+// BenchmarkSaturated keeps 8 executions going. Beside it is what the machine does at that moment:
+// how many processes a Python that has imported the package forks, and reaps, a second: eight at a
+// time, which keeps two processors busy; one after the other; and eight at a time when each first
+// runs a body that it reads from a pipe and answers, without anything that supervises or schedules
+// it, or reads its output.
 func BenchmarkSaturated(b *testing.B) {
 	for _, way := range ways {
 		b.Run(way, func(b *testing.B) {
@@ -138,8 +140,8 @@ while True:
 print(n / (time.monotonic() - begin), (sum(os.times()[:4]) - sum(used[:4])) * 1e6 / n)
 `
 
-// bareForks is the rate at which a Python forks, with nothing around it, processes that do some work, and the microseconds
-// of processor time for one.
+// bareForks is the rate at which a Python forks, with nothing around it, processes that do some
+// work, and the microseconds of CPU time for one.
 func (e *engine) bareForks(b *testing.B, atOnce int, work string) (rate, cost float64) {
 	cmd := exec.Command(e.pool.py.argv[0], "-c", bareScript, work, strconv.Itoa(atOnce))
 	cmd.Env = append(os.Environ(), e.pool.py.env...)
@@ -218,7 +220,8 @@ func BenchmarkPandas(b *testing.B) {
 	}
 }
 
-// cpu is the time used by this process, and by the supervisor, its fork servers and all executors that have ended.
+// cpu is the time used by this process, and by the supervisor, its fork servers and all executors
+// that have ended.
 func (e *engine) cpu() [2]time.Duration {
 	sup := e.pool.supervisor.PID()
 	all := [2]time.Duration{cpuOf(os.Getpid()), cpuOf(sup)}

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// capture keeps the first bytes of a process's output and reads on; it owns both ends of the pipe.
+// capture keeps the first bytes of a process's output and discards the rest. It owns both ends of
+// the pipe.
 type capture struct {
 	w     *os.File
 	t     *tap
@@ -40,7 +41,7 @@ func (c *capture) begin() {
 	go c.t.pump()
 }
 
-// bytes is called when the process is gone.
+// bytes returns the captured output. It must be called after the process has exited.
 func (c *capture) bytes() []byte {
 	c.t.finish()
 	c.t.mu.Lock()

@@ -6,24 +6,27 @@ import (
 	"strings"
 )
 
-// codeStore knows which code each module's executions use. Everything in it is guarded by the pool's mu.
+// codeStore knows which code each module's executions use. Everything in it is guarded by the
+// pool's mu.
 //
-// The SDK writes the code of a module into a directory, the snapshot, while a throw-away process imports it (sdk/coflux/_code/_snapshot.py). Only if the
-// import succeeds does the snapshot serve. Executions import from it, so they see no broken, half-saved or deleted files, and keep their code to the
-// end. A snapshot is removed when newer code has replaced it and its last execution has ended. It holds the imported modules, those beside them in
-// their packages, and those that import statements in functions name.
+// The SDK writes the code of a module into a directory, the snapshot, while a throw-away process
+// imports it (sdk/coflux/_code/_snapshot.py). Only if the import succeeds does the snapshot serve.
+// Executions import from it, so they see no broken, half-saved or deleted files, and keep their
+// code to the end. A snapshot is removed when newer code has replaced it and its last execution has
+// ended. It holds the imported modules, those beside them in their packages, and those that import
+// statements in functions name.
 type codeStore struct {
 	dir        string
 	generation int
-	good       map[string]goodCode // configured module -> what serves
-	byModule   map[string]string   // any module with targets -> the configured module whose code it is taken from
-	uses       map[string]int      // snapshot -> executions that use it
+	good       map[string]goodCode // configured module -> the code being served
+	byModule   map[string]string   // module with targets -> configured module that provides its code
+	uses       map[string]int      // snapshot -> number of executions using it
 }
 
-// goodCode is a module as it was when it could last be imported.
+// goodCode is a module as of its last successful import.
 type goodCode struct {
 	snapshot string
-	digest   string // equal = the same code; empty = unlike any other
+	digest   string // identifies the code; empty never matches
 	files    string // see Module.Files
 	sources  []importedFile
 	targets  []Target
@@ -33,7 +36,8 @@ func newCodeStore(dir string) codeStore {
 	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, uses: map[string]int{}}
 }
 
-// use counts an execution of the module and returns its snapshot; empty = the files as they are.
+// use adds a reference to the module's snapshot and returns the snapshot, or "" to use the live
+// files.
 func (c *codeStore) use(module string) string {
 	s := c.good[c.byModule[module]].snapshot
 	if s != "" {
@@ -42,7 +46,7 @@ func (c *codeStore) use(module string) string {
 	return s
 }
 
-// release notes the end of such an execution, and returns the snapshot if it can be removed now.
+// release drops a reference added by use. It returns the snapshot if it can now be removed.
 func (c *codeStore) release(snapshot string) string {
 	if snapshot == "" {
 		return ""
@@ -51,7 +55,7 @@ func (c *codeStore) release(snapshot string) string {
 	return c.drop(snapshot)
 }
 
-// find gives a target as its module defines it, an empty one if that is not known.
+// find returns a target as its module defines it, or an empty target if it is unknown.
 func (c *codeStore) find(module, name string) *Target {
 	for i, t := range c.good[c.byModule[module]].targets {
 		if t.Module == module && t.Name == name {
@@ -61,12 +65,12 @@ func (c *codeStore) find(module, name string) *Target {
 	return &Target{}
 }
 
-// serves says whether a snapshot is the one that new executions of the module use.
+// serves reports whether new executions of the module use the snapshot.
 func (c *codeStore) serves(module, snapshot string) bool {
 	return c.good[c.byModule[module]].snapshot == snapshot
 }
 
-// replace puts new code into service and returns the snapshots that can be removed now.
+// replace starts serving new code and returns the snapshots that can now be removed.
 func (c *codeStore) replace(fresh map[string]goodCode) []string {
 	if len(fresh) == 0 {
 		return nil
@@ -89,8 +93,8 @@ func (c *codeStore) replace(fresh map[string]goodCode) []string {
 	return free
 }
 
-// assign decides which configured module each module with targets is taken from: the one that it is or lies in, the closest
-// first; otherwise the first, by name, that imports it.
+// assign maps each module with targets to the configured module that provides it: the closest one
+// that equals or contains it, or else the first, by name, that imports it.
 func (c *codeStore) assign() {
 	clear(c.byModule)
 	for _, name := range slices.Sorted(maps.Keys(c.good)) {
@@ -104,7 +108,7 @@ func (c *codeStore) assign() {
 	}
 }
 
-// within says whether a module is another one or lies in it.
+// within reports whether module is other or one of its submodules.
 func within(module, other string) bool {
 	return module == other || strings.HasPrefix(module, other+".")
 }

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Machines have the same code if the sources and their places in the search path are equal, whatever the times of the files.
+// Machines have the same code if the sources and their places in the search path are equal,
+// whatever the times of the files.
 func TestFilesOfAModule(t *testing.T) {
 	t.Parallel()
 	files := func(index, source string) string {
@@ -17,7 +18,7 @@ func TestFilesOfAModule(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		return (&found{snapshot: dir}).files()
+		return (&discoveredModule{snapshot: dir}).files()
 	}
 	first := files(`"shop":["/a/shop.py",false,0,1]`, "x = 1")
 	if first == "" || files(`"shop":["/b/shop.py",false,0,2]`, "x = 1") != first {

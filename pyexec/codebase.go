@@ -15,33 +15,36 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// codebase is a search path with the modules that are served from it: the pool's own, or deployed code beside it. So several versions of a module run
-// side by side. They share the supervisor, because its statement that nothing is alive has to be true of all of them. The pool's mu guards code and
-// offers, the rest stays as it is.
+// codebase is a search path with the modules served from it: either the pool's own or deployed
+// code. This lets several versions of a module run side by side. All codebases share the
+// supervisor, because its statement that no process is alive must cover all of them. The pool's mu
+// guards code and offers; the other fields do not change.
 type codebase struct {
-	name         string             // by which jobs choose it, "" for the pool's own
+	name         string             // selected by jobs; "" for the pool's own
 	modules      []string           // to import
-	py           *python            // what modules run with
-	environments map[string]*python // those that have an environment of their own
+	py           *python            // the default interpreter
+	environments map[string]*python // for modules with their own environment
 	discovering  sync.Mutex         // one discovery at a time
 	code         codeStore
-	offers       map[string]Module // what was last said of each module
+	offers       map[string]Module // the last reported state of each module
 }
 
 // Code is deployed code.
 type Code struct {
-	// Name by which jobs choose it.
+	// Name is the name by which jobs select the code.
 	Name string
-	// Dir is the working directory of the import, and Path are the directories in which modules are looked for. They stay as they are.
+	// Dir is the working directory of the import, and Path is the module search path. They do not
+	// change.
 	Dir  string
 	Path []string
-	// Python is its interpreter, "" for that of the pool.
+	// Python is the interpreter, or "" for the pool's.
 	Python  string
 	Modules []string
 }
 
-// Load imports deployed code beside everything else and serves it, unless one of its modules cannot be imported. When it returns, fork servers have
-// imported the modules as well, so that the first execution is as fast as the others.
+// Load imports deployed code alongside all other code and serves it, unless one of its modules
+// fails to import. When Load returns, fork servers have imported the modules too, so that the first
+// execution is as fast as later ones.
 func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	if p.py.foreign {
 		return Discovery{}, errors.New("a node that was started with --adapter runs no deployed code")
@@ -82,16 +85,18 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 		p.Unload(c.name)
 		return last, err
 	}
-	patience, cancel := context.WithTimeout(ctx, 2*time.Since(began)+serverPatience) // an import may hang when it comes a second time
+	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(began)+forkServerGracePeriod) // an import may hang the second time
 	defer cancel()
-	p.awaitServers(patience, c)
+	p.awaitServers(waitCtx, c)
 	return last, nil
 }
 
-// serverPatience is how much longer than the first imports the fork servers may take before deployed code serves without them.
-const serverPatience = 10 * time.Second
+// forkServerGracePeriod is how much longer than the first imports the fork servers may take before
+// deployed code is served without them.
+const forkServerGracePeriod = 10 * time.Second
 
-// awaitServers starts the fork servers of a codebase, as if it had just been used, and waits until they are up or have failed.
+// awaitServers starts the fork servers of a codebase, as if it had just been used, and waits until
+// they are up or have failed.
 func (p *Pool) awaitServers(ctx context.Context, c *codebase) {
 	defer context.AfterFunc(ctx, func() {
 		p.mu.Lock()
@@ -115,14 +120,14 @@ func (p *Pool) awaitServers(ctx context.Context, c *codebase) {
 	}
 }
 
-// ImportError says why a module of deployed code cannot be imported.
+// ImportError reports that a module of deployed code cannot be imported.
 type ImportError struct{ Module, Reason, Traceback string }
 
 func (e *ImportError) Error() string {
 	return fmt.Sprintf("the module %s cannot be imported: %s", e.Module, e.Reason)
 }
 
-// Unload stops serving deployed code. It is false while something runs with it.
+// Unload stops serving deployed code. It returns false if executions are still using the code.
 func (p *Pool) Unload(name string) bool {
 	p.mu.Lock()
 	c := p.deployed[name]
@@ -157,7 +162,7 @@ func (p *Pool) Unload(name string) bool {
 	return true
 }
 
-// codebaseOf gives the codebase in which a job finds its module; called with mu held.
+// codebaseOf returns the codebase that contains a job's module. p.mu must be held.
 func (p *Pool) codebaseOf(job Job) (*codebase, error) {
 	if job.Code == "" {
 		return &p.codebase, nil
@@ -168,7 +173,7 @@ func (p *Pool) codebaseOf(job Job) (*codebase, error) {
 	return nil, fmt.Errorf("the code %s is not served here any more", job.Code)
 }
 
-// codebases gives all codebases, the pool's own first; called with mu held.
+// codebases returns all codebases, the pool's own first. p.mu must be held.
 func (p *Pool) codebases() []*codebase {
 	all := []*codebase{&p.codebase}
 	for _, name := range slices.Sorted(maps.Keys(p.deployed)) {
@@ -177,7 +182,8 @@ func (p *Pool) codebases() []*codebase {
 	return all
 }
 
-// pythonOf gives the interpreter of a module: that of the closest configured module that it is or lies in.
+// pythonOf returns the interpreter of a module: that of the closest configured module that equals
+// or contains it.
 func (c *codebase) pythonOf(module string) *python {
 	for name := module; name != ""; {
 		if py := c.environments[name]; py != nil {

@@ -92,7 +92,8 @@ def version(wait):
 	}
 }
 
-// Deployed code serves when its first executions find it imported, also while all fork servers are those of its previous version.
+// Deployed code serves when its first executions find it imported, also while all fork servers are
+// those of its previous version.
 func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -121,7 +122,8 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 	}
 }
 
-// The digest of Cache(code=True) is the same wherever it is made: at the discovery, for submissions from outside, and in the executions that call the task.
+// The digest of Cache(code=True) is the same wherever it is made: at the discovery, for submissions
+// from outside, and in the executions that call the task.
 func TestTheDigestOfCodeIsTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `

@@ -7,46 +7,52 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Config says what to run and where.
+// Config configures a Pool.
 type Config struct {
-	Adapter []string // argv prefix of a third-party adapter; empty = found Python with the SDK
-	Python  string   // interpreter; empty = look for one, see findPython
-	// Environments are the interpreters, or the directories of virtual environments, of single Modules; the others use Python.
+	Adapter []string // argv prefix of a third-party adapter; empty means Python with the SDK
+	Python  string   // interpreter; if empty, findPython searches for one
+	// Environments maps individual Modules to an interpreter or a virtual environment directory.
+	// Other modules use Python.
 	Environments map[string]string
 
-	Path    []string     // module search path; empty = the current directory
+	Path    []string     // module search path; empty means the current directory
 	Modules []string     // modules (or packages) to serve
-	Warm    int          // idle processes kept ready for a module, normally min(slots, 4); 0 = none ahead
-	Keep    int          // how many idle processes wait for the next call of a target that reuses them, normally slots
+	Warm    int          // idle processes kept ready per module, normally min(slots, 4); 0 for none
+	Keep    int          // idle processes kept for targets that reuse them, normally slots
 	Scratch string       // directory for working directories, value files, the SDK and code snapshots; must exist
-	Boot    string       // COFLUX_BOOT of every process, by which leftovers are recognised; no other pool has the same
-	Node    string       // the name of the node, which errors mention
+	Boot    string       // COFLUX_BOOT of every process, which identifies leftovers; unique per pool
+	Node    string       // node name, for error messages
 	Logger  hclog.Logger // required
 
-	// Executor is how executors come to be: fork (from a fork server that has imported the module or, while there is none, the
-	// SDK), spawn (each from its program file); "" = fork with our SDK, spawn with any other adapter.
+	// Executor selects how executors are created: "fork" forks them from a fork server that has
+	// imported the module or, while there is none, the SDK; "spawn" starts each from its program
+	// file. The default is fork with our SDK and spawn with any other adapter.
 	Executor string
 
-	// User runs all processes of Python; nil = the user of this program.
+	// User is the user that runs all Python processes. Nil means the user of this program.
 	User *confine.User
 
-	// Limits bound every execution and discovery; a target's own can only be tighter.
+	// Limits apply to every execution and discovery. A target's own limits can only be tighter.
 	Limits confine.Limits
 
-	// KillGrace is how long an execution that is cancelled or out of time has between SIGTERM and SIGKILL, and what a function leaves running; 0 = SIGKILL
-	// at once. The fence (KillAll, AliveUntil, the end of the node) never waits for it.
+	// KillGrace is the grace period between SIGTERM and SIGKILL for an execution that is cancelled
+	// or times out, and for processes that a function leaves running. Zero means SIGKILL
+	// immediately. Fencing (KillAll, AliveUntil, the end of the node) never waits for it.
 	KillGrace time.Duration
 
-	// Linger is how long threads and exit handlers of an execution may go on after it has returned a value, at most until its timeout
-	// and at least 5 s. A target can have a time of its own. After an error they have 5 s.
+	// Linger is how long an execution's threads and exit handlers may keep running after it has
+	// returned a value: at most until its timeout, and at least 5 s. A target can override it.
+	// After an error they have 5 s.
 	Linger time.Duration
 
-	// Check refuses targets that Python accepts. It then is as if their module could not be imported. Nil accepts all.
+	// Check can reject targets that Python accepts. Their module is then treated as if it had
+	// failed to import. If Check is nil, all targets are accepted.
 	Check func(Target) error
 
-	// DiscoverTimeout limits the import of one module; 0 = 10 minutes. Nothing else waits for a slow one.
+	// DiscoverTimeout limits the import of one module. Zero means 10 minutes. A slow import blocks
+	// nothing else.
 	DiscoverTimeout time.Duration
 
-	// Written is called when the process of an execution has got its job. It may be nil.
+	// Written, if non-nil, is called when an execution's process has been sent its job.
 	Written func(executionID string)
 }

@@ -111,7 +111,8 @@ func TestWorkingDirectory(t *testing.T) {
 	}
 }
 
-// The processes of an execution end with it, also those that write for ever and those in sessions of their own.
+// The processes of an execution end with it, also those that write forever and those in sessions of
+// their own.
 func TestNothingIsLeftBehind(t *testing.T) { eachWay(t, nothingIsLeftBehind) }
 
 func nothingIsLeftBehind(t *testing.T, way func(*Config)) {

@@ -16,38 +16,40 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// slowImport is how long modules wait for each other. Then those that are imported are served, and each of the others as soon as it is.
+// slowImport is how long modules wait for each other. After that, the imported ones are served, and
+// each of the others as soon as its import finishes.
 const slowImport = 5 * time.Second
 
-// Discover imports each module in a throw-away process and puts the good ones into service. A module that fails is
-// reported by name and reason; the code it had before, if any, keeps serving.
+// Discover imports each module in a temporary process and starts serving those that succeed. A
+// module that fails is reported with its name and the reason, and its previous code, if any, is
+// still served.
 func (p *Pool) Discover(ctx context.Context) (Discovery, error) {
 	var last Discovery
 	err := p.DiscoverEach(ctx, func(d Discovery) { last = d })
 	return last, err
 }
 
-// DiscoverEach is Discover for callers that do not wait for slow modules: it tells seen what the modules offer each time that some were
-// imported. When it returns, all were.
+// DiscoverEach is like Discover, for callers that do not wait for slow modules. It calls seen with
+// the current discovery each time some modules have been imported, and returns when all have been.
 func (p *Pool) DiscoverEach(ctx context.Context, seen func(Discovery)) error {
 	return p.discover(ctx, &p.codebase, func(d Discovery, _ []string) { seen(d) })
 }
 
-// discover calls tell with what the modules offer when all are imported, and before that if some are slow. Each call also gets the files of the modules
-// that were imported since the last one.
-func (p *Pool) discover(ctx context.Context, c *codebase, tell func(Discovery, []string)) error {
+// discover calls report with the discovery when all modules are imported, and earlier if some are
+// slow. Each call also receives the files of the modules imported since the previous call.
+func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery, []string)) error {
 	c.discovering.Lock()
 	defer c.discovering.Unlock()
 	importing := slices.Clone(c.modules)
-	ended := make(chan found, len(importing))
+	ended := make(chan discoveredModule, len(importing))
 	gate := make(chan struct{}, runtime.NumCPU())
 	for _, name := range importing {
-		go func() { ended <- p.importInTurn(ctx, c, gate, name) }()
+		go func() { ended <- p.importThrottled(ctx, c, gate, name) }()
 	}
 	slow := time.NewTimer(p.slowImport)
 	defer slow.Stop()
 	together := true
-	var ready []found
+	var ready []discoveredModule
 	for {
 		if len(importing) > 0 {
 			select {
@@ -59,7 +61,7 @@ func (p *Pool) discover(ctx context.Context, c *codebase, tell func(Discovery, [
 				together = false
 			}
 		}
-		if len(importing) > 0 && (together && !p.hurry.Load() || ctx.Err() != nil) {
+		if len(importing) > 0 && (together && !p.refreshPending.Load() || ctx.Err() != nil) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -68,20 +70,21 @@ func (p *Pool) discover(ctx context.Context, c *codebase, tell func(Discovery, [
 			}
 			return fmt.Errorf("the discovery of modules was interrupted: %w", err)
 		}
-		tell(p.adoptCode(c, ready, slices.Clone(importing)))
+		report(p.adoptCode(c, ready, slices.Clone(importing)))
 		if ready = nil; len(importing) == 0 {
 			return nil
 		}
 	}
 }
 
-// importInTurn imports a module when few others are being imported. A slow one lets the next ones begin.
-func (p *Pool) importInTurn(ctx context.Context, c *codebase, gate chan struct{}, name string) found {
+// importThrottled imports a module, limiting the number of concurrent imports. A slow import gives
+// up its slot.
+func (p *Pool) importThrottled(ctx context.Context, c *codebase, gate chan struct{}, name string) discoveredModule {
 	gate <- struct{}{}
 	leave := sync.OnceFunc(func() { <-gate })
 	defer leave()
 	if err := ctx.Err(); err != nil {
-		return found{name: name, why: err.Error()}
+		return discoveredModule{name: name, why: err.Error()}
 	}
 	slow := time.AfterFunc(p.slowImport, func() {
 		p.log.Warn("a module is still being imported; the others do not wait for it", "module", name, "for", p.slowImport, "limit", p.cfg.DiscoverTimeout)
@@ -91,8 +94,9 @@ func (p *Pool) importInTurn(ctx context.Context, c *codebase, gate chan struct{}
 	return p.importModule(ctx, c, name)
 }
 
-// adoptCode decides per module between the new code and the last good one. The others are still being imported.
-func (p *Pool) adoptCode(c *codebase, all []found, importing []string) (Discovery, []string) {
+// adoptCode chooses, for each module in all, between the new code and the last good code. The
+// modules in importing are still being imported.
+func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string) (Discovery, []string) {
 	var files []string
 	var free []string
 	fresh := map[string]goodCode{}
@@ -103,7 +107,7 @@ func (p *Pool) adoptCode(c *codebase, all []found, importing []string) (Discover
 		last, served := c.code.good[f.name]
 		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.why, Traceback: f.trace, Refused: f.manifest.Refused, Plain: f.manifest.Plain, Files: f.content, Fresh: true}
 		switch {
-		case served && f.digest != "" && f.digest == last.digest: // it serves already
+		case served && f.digest != "" && f.digest == last.digest: // already being served
 			free = append(free, f.snapshot)
 			m.Fresh = c.offers[f.name].Error != ""
 		case f.why == "", !served && len(f.manifest.Targets) > 0:
@@ -131,7 +135,7 @@ func (p *Pool) adoptCode(c *codebase, all []found, importing []string) (Discover
 		if !fs.py.foreign || d.Generation < 2 {
 			continue
 		}
-		fs.idle = slices.DeleteFunc(fs.idle, func(e *executor) bool { // it may have imported the old code ahead of its job
+		fs.idle = slices.DeleteFunc(fs.idle, func(e *executor) bool { // it may have preloaded the old code
 			old := e.generation < d.Generation
 			if old {
 				stale = append(stale, e)
@@ -154,8 +158,8 @@ func (p *Pool) adoptCode(c *codebase, all []found, importing []string) (Discover
 }
 
 // importModule runs discover for one module.
-func (p *Pool) importModule(ctx context.Context, c *codebase, name string) found {
-	f := found{name: name}
+func (p *Pool) importModule(ctx context.Context, c *codebase, name string) discoveredModule {
+	f := discoveredModule{name: name}
 	py := c.pythonOf(name)
 	env := py.env
 	if !py.foreign {
@@ -188,7 +192,7 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) found
 		f.read(out, errText)
 		f.why += py.probe.Hidden(name, f.why)
 		f.check(p.cfg.Check)
-		_ = confine.AsOwner(f.snapshot, func() error { // without a digest it is new code
+		_ = confine.AsOwner(f.snapshot, func() error { // without a digest it counts as new code
 			f.digest, f.content, f.sources = f.sum(), f.files(), f.readSources()
 			return nil
 		})
@@ -196,7 +200,7 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) found
 	return f
 }
 
-// runDiscover runs the process that imports a module, until it ends or the time is over.
+// runDiscover runs the process that imports a module, until it exits or times out.
 func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []string) (out []byte, errText string, s supervisor.ExitStatus, err error) {
 	p.mu.Lock()
 	sup, state := p.supervisor, p.state

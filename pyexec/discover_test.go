@@ -113,7 +113,8 @@ func TestDiscover(t *testing.T) {
 	}
 }
 
-// The limit has a pool of its own, because on a busy machine any import may exceed a limit that a test can wait for.
+// The limit has a pool of its own, because on a busy machine any import may exceed a limit that a
+// test can wait for.
 func TestDiscoverEndsAnEndlessImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, allKinds)
@@ -315,7 +316,8 @@ func TestWhoseCodeServes(t *testing.T) {
 	}
 }
 
-// An execution keeps the code it began with, also what it imports late and what its traceback quotes.
+// An execution keeps the code it began with, also what it imports late and what its traceback
+// quotes.
 func TestCodeIsKept(t *testing.T) {
 	t.Parallel()
 	r := newReloading(t, []string{"slow", "p.flow"}, map[string]string{
@@ -342,7 +344,8 @@ func TestCodeIsKept(t *testing.T) {
 	}
 }
 
-// A file that is changed while it is imported has not changed yet: what was read is what served before. The next look finds it.
+// A file that is changed while it is imported has not changed yet: what was read is what served
+// before. The next look finds it.
 func TestChangedWhileImported(t *testing.T) {
 	t.Parallel()
 	const edits = "import os\nfrom coflux import task\nif os.path.exists(__file__ + '.edit'):\n    os.rename(__file__ + '.edit', __file__)\n\n@task()\ndef t(): pass\n"
@@ -364,7 +367,8 @@ func TestChangedWhileImported(t *testing.T) {
 	look(2)
 }
 
-// A module whose import hangs holds up no others, however many processors there are, and nothing after its repair.
+// A module whose import hangs holds up no others, however many processors there are, and nothing
+// after its repair.
 func TestSlowImports(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"good.py": constant("1")}

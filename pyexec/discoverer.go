@@ -10,9 +10,9 @@ type discoverer struct {
 	pool    *Pool
 	ctx     context.Context
 	reports chan findings
-	ended   chan struct{}      // closed when the discovery has ended; nil = none runs
-	cancel  context.CancelFunc // of the one that runs
-	again   *time.Timer        // files have changed since it began, and it is given up when this rings
+	ended   chan struct{}      // closed when the discovery ends; nil if none is running
+	cancel  context.CancelFunc // cancels the running discovery
+	restart *time.Timer        // set if files changed during the discovery; aborts it on firing
 }
 
 // findings are what a discovery reports.
@@ -25,12 +25,12 @@ func (p *Pool) newDiscoverer(ctx context.Context) *discoverer {
 	return &discoverer{pool: p, ctx: ctx, reports: make(chan findings)}
 }
 
-// begin starts a discovery. One that runs has some more time, so that modules with slow imports are served although their files change
-// often.
+// begin starts a discovery. If one is already running, it gets a grace period, so that modules with
+// slow imports are served even if their files change often.
 func (d *discoverer) begin() {
 	if d.ended != nil {
-		if d.again == nil {
-			d.again = time.NewTimer(d.pool.slowImport)
+		if d.restart == nil {
+			d.restart = time.NewTimer(d.pool.slowImport)
 		}
 		return
 	}
@@ -48,19 +48,19 @@ func (d *discoverer) begin() {
 	}()
 }
 
-// patience rings when the discovery that runs has to give way to another one.
-func (d *discoverer) patience() <-chan time.Time {
-	if d.again == nil {
+// restartDue returns a channel that fires when the running discovery must give way to a new one.
+func (d *discoverer) restartDue() <-chan time.Time {
+	if d.restart == nil {
 		return nil
 	}
-	return d.again.C
+	return d.restart.C
 }
 
-// end ends the discovery that runs.
+// end cancels the running discovery and waits for it.
 func (d *discoverer) end() {
-	if d.again != nil {
-		d.again.Stop()
-		d.again = nil
+	if d.restart != nil {
+		d.restart.Stop()
+		d.restart = nil
 	}
 	if d.ended != nil {
 		d.cancel()
@@ -69,9 +69,9 @@ func (d *discoverer) end() {
 	}
 }
 
-// finish takes note of the end of a discovery, and begins the next one if files have changed.
+// finish handles the end of a discovery, and starts the next one if files have changed.
 func (d *discoverer) finish() {
-	again := d.again != nil
+	again := d.restart != nil
 	d.end()
 	if again {
 		d.begin()

@@ -1,3 +1,4 @@
-// Package pyexec runs Python functions for a node, each in a process of its own unless its target says otherwise. It knows jobs, values and processes,
-// but no runs, no Raft and no HTTP. DESIGN.md has its invariants.
+// Package pyexec runs Python functions for a node, each in its own process unless its target
+// specifies otherwise. It deals with jobs, values and processes, but not with runs, Raft or HTTP.
+// See DESIGN.md for its invariants.
 package pyexec

@@ -6,22 +6,24 @@ import (
 	"time"
 )
 
-// letEndLimit is how long a process may take to end by itself, beyond the time that the SDK gives what still works in it.
-const letEndLimit = 5 * time.Second
+// exitTimeout is how long a process may take to exit on its own, beyond the time that the SDK
+// allows for work still running in it.
+const exitTimeout = 5 * time.Second
 
 func (e *executor) kill() { e.proc.Kill() }
 
-// end ends the process of an execution that was cancelled or is out of time: with SIGTERM and, after Config.KillGrace, SIGKILL.
+// end terminates the process of an execution that was cancelled or timed out, with SIGTERM and,
+// after Config.KillGrace, SIGKILL.
 func (e *executor) end() { e.proc.End() }
 
-// closeInput ends a process that waits for its end, such as that of a suspended execution. It reads the answers that are on their way, then the end of
-// its input, and ends itself. If that takes too long, it is killed.
+// closeInput ends a process that is waiting to exit, such as that of a suspended execution. The
+// process reads the pending replies, then EOF, and exits. If that takes too long, it is killed.
 func (e *executor) closeInput() {
 	e.replies.finish()
-	e.killAfter(letEndLimit, e.kill)
+	e.killAfter(exitTimeout, e.kill)
 }
 
-// killAfter sets the time at which the executor is killed.
+// killAfter schedules kill to run after limit, replacing any earlier timer.
 func (e *executor) killAfter(limit time.Duration, kill func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -34,18 +36,19 @@ func (e *executor) killAfter(limit time.Duration, kill func()) {
 	e.limit = time.AfterFunc(limit, kill)
 }
 
-// letEnd gives the process time to end by itself after a result, then kills it. The SDK has ended it before, and logged what still worked, unless the
-// interpreter is blocked.
-func (e *executor) letEnd(x *execution, linger time.Duration) {
+// allowExit gives the process time to exit on its own after a result, then kills it. Unless the
+// interpreter is blocked, the SDK has already ended the process by then and logged what was still
+// running.
+func (e *executor) allowExit(x *execution, linger time.Duration) {
 	e.replies.close()
-	after := linger + letEndLimit
+	after := linger + exitTimeout
 	e.killAfter(after, func() {
 		x.output(logWarning, fmt.Sprintf("the process still worked in exit handlers %s after the result and was ended", after))
 		e.kill()
 	})
 }
 
-// logLeftRunning names the processes that the execution had left running. They were ended with it.
+// logLeftRunning logs the processes that the execution left running. They were terminated with it.
 func (x *execution) logLeftRunning(commands []string) {
 	if len(commands) == 0 {
 		return

@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// findPythons finds the interpreter of each module. Modules without an environment of their own have one in common.
+// findPythons finds the interpreter of each module. Modules without their own environment share
+// one.
 func findPythons(cfg Config, own area) (all []*python, of map[string]*python, err error) {
 	found := map[string]*python{}
 	of = map[string]*python{}
@@ -43,7 +44,7 @@ func findPythons(cfg Config, own area) (all []*python, of map[string]*python, er
 	return all, of, nil
 }
 
-// interpreterOf gives the interpreter of a virtual environment, or the file itself.
+// interpreterOf returns the interpreter of a virtual environment, or env itself if it is a file.
 func interpreterOf(env string) (string, error) {
 	st, err := os.Stat(env)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// execution is one job with its Host. mu is held during each call of the Host, so that these come one at a time. As Log may block for long, kill does
-// not take it.
+// execution is one job with its host. mu is held during each call to the host, which serializes the
+// calls. Because Log may block for a long time, kill does not acquire it.
 type execution struct {
 	job  Job
 	host Caller
@@ -19,26 +19,26 @@ type execution struct {
 	exec *executor // set once, before the job is written
 
 	limits   confine.Limits // of the node and the target
-	codebase *codebase      // where its module is
-	snapshot string         // the code it runs, empty = the files as they are
-	server   *forkServer    // where its executor comes from; the pool's mu guards it
-	kind     kind           // the executions that may use the same process
+	codebase *codebase      // contains its module
+	snapshot string         // the code it runs; empty for the live files
+	server   *forkServer    // source of its executor; guarded by the pool's mu
+	kind     reuseKey       // determines which executions may share a process
 	warning  string         // for the log of its run
 
-	processors float64 // that the target needs; 0 = it does not say
+	cpus float64 // CPUs that the target needs; 0 if unspecified
 
 	killed    atomic.Bool // no more calls except the last one
 	fenced    atomic.Bool // the last call is Lost
 	timedOut  atomic.Bool
-	suspended atomic.Bool // it was told that it is suspended
+	suspended atomic.Bool // the process was sent its suspension
 	timer     *time.Timer
 	began     time.Time // when it got its process
 
-	mu    sync.Mutex
-	done  bool            // the Host has the result
-	files map[string]bool // in its working directory, about which the log says nothing: see leftfiles.go
-	keeps bool            // it has made assets of files
-	tidy  bool            // its working directory is as it was
+	mu           sync.Mutex
+	done         bool            // the host has the result
+	files        map[string]bool // working directory files not to log; see leftfiles.go
+	madeAssets   bool            // it has created assets from files
+	workDirClean bool            // its working directory is unchanged
 
 	streams openStreams
 
@@ -46,7 +46,8 @@ type execution struct {
 	lines   map[int]*openLine // by process
 }
 
-// call calls the Host with everything but the end, unless the execution was killed.
+// call calls f with the host, unless the execution was killed. It is used for all calls except the
+// final ones.
 func (x *execution) call(f func(Caller)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -60,20 +61,23 @@ func (x *execution) output(level int, line string) {
 	x.call(func(h Caller) { h.Log(level, &line, nil) })
 }
 
-// deliver passes the result on after all output that came before it. Then the process is used again, or ends by itself.
+// deliver forwards the result after all output that preceded it. The process is then reused or
+// exits on its own.
 //
-// Threads that are no daemons, and exit handlers, go on for a while, as in plain Python: they upload, flush and report. The SDK ends the process when
-// their time is over (Config.Linger), because it knows the names of the threads. The pool ends it if that fails.
+// Non-daemon threads and exit handlers keep running for a while, as in plain Python, so that they
+// can upload, flush and report. The SDK ends the process when their time is up (Config.Linger),
+// because it has the names of the threads. The pool ends the process if that fails.
 func (x *execution) deliver(r Result) {
 	x.exec.drainOutput()
 	x.endLines()
 	x.conclude(r)
 	if !x.streams.outlive(r) && !x.exec.tryReuse(x, r.after) {
-		x.exec.letEnd(x, r.linger)
+		x.exec.allowExit(x, r.linger)
 	}
 }
 
-// conclude gives the Host the result, unless it has one or the result does not count.
+// conclude passes the result to the host, unless the host already has one or the execution was
+// killed or timed out.
 func (x *execution) conclude(r Result) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -93,7 +97,8 @@ func (x *execution) finished() bool {
 	return x.done
 }
 
-// expire ends the execution when its time is over. The Host hears of it when the process is gone, after everything that it has written.
+// expire ends the execution when it times out. The host is notified once the process is gone, after
+// all its output.
 func (x *execution) expire() {
 	x.timedOut.Store(true)
 	x.exec.stop(x, x.exec.end)
@@ -105,7 +110,7 @@ func (x *execution) stopTimer() {
 	}
 }
 
-// kill ends the execution without a result. With fence, the last call of the Host is Lost.
+// kill ends the execution without a result. If fence is set, the last call to the host is Lost.
 func (x *execution) kill(fence bool) {
 	if fence {
 		x.fenced.Store(true)
@@ -123,12 +128,13 @@ func (x *execution) kill(fence bool) {
 	}
 }
 
-// end is called once, when nothing of the process is alive and everything that it has written was handled.
+// end is called once, when the process and its descendants are gone and all their output has been
+// handled.
 func (x *execution) end(r Result) {
 	x.endLines()
 	x.mu.Lock()
 	x.stopTimer()
-	x.logLeftFiles() // also what was written after the result
+	x.logLeftFiles() // including files written after the result
 	if !x.done && !x.killed.Load() {
 		x.done = true
 		x.host.Result(r)
@@ -144,7 +150,7 @@ func (x *execution) end(r Result) {
 	x.host.Terminated()
 }
 
-// outcome gives the result of an execution whose process has ended without one.
+// outcome returns the result of an execution whose process exited without one.
 func (x *execution) outcome(s supervisor.ExitStatus) Result {
 	if s.Gone {
 		x.fenced.Store(true)

@@ -18,43 +18,45 @@ import (
 )
 
 const (
-	maxLine       = 256 << 20 // a longer protocol line ends the execution: values of that size go into files
-	maxOutputLine = 64 << 10  // a longer line of output is cut into pieces
-	readyLimit    = 60 * time.Second
-	tailSize      = 2 << 10 // of what an executor has printed before it got a job
+	maxLine       = 256 << 20 // a longer protocol line ends the execution; such values belong in files
+	maxOutputLine = 64 << 10  // a longer output line is split
+	readyTimeout  = 60 * time.Second
+	tailSize      = 2 << 10 // output kept from before an executor gets a job
 )
 
-// executor is one process with its pipes. It runs at most one execution at a time. mu guards the fields below it.
+// executor is one process with its pipes. It runs at most one execution at a time. mu guards the
+// fields below it.
 type executor struct {
 	pool       *Pool
 	name       string // of its directories
 	work       workDir
 	temp       workDir // for temporary files
-	valuesDir  string  // for files of values; the SDK makes it when it needs one; removed at the end
+	valuesDir  string  // for value files; created by the SDK on demand, removed at the end
 	generation int
 	server     *forkServer
 	proc       *supervisor.Process
 	proto      *tap
 	out, err   *tap
 	replies    *replies
-	readied    chan error                       // gets one value, which is nil if the executor can take a job
-	tryReuse   func(*execution, leftovers) bool // the method reuse, which the table of frames may not name, as it leads back to the table
+	readied    chan error                       // receives one value, nil if the executor can take a job
+	tryReuse   func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with frames
 	exited     chan struct{}
 
-	mu        sync.Mutex
-	ready     bool
-	next      bool // it uses the later generation of the protocol
-	execution *execution
-	dead      bool
-	held      int      // results whose files are still read
-	clean     func()   // removes what the process left, once it is gone and nothing is held
-	lent      []string // files of this program that it was given, see lend.go
-	tail      []byte
-	limit     *time.Timer
-	used      history
+	mu           sync.Mutex
+	ready        bool
+	nextProtocol bool // it uses the newer protocol version
+	execution    *execution
+	dead         bool
+	held         int      // results whose files are still being read
+	clean        func()   // removes the process's files once it is gone and nothing is held
+	lent         []string // this program's files lent to it; see lend.go
+	tail         []byte
+	limit        *time.Timer
+	used         processHistory
 }
 
-// startExecutor starts a process, as a fork if from is a fork server, and returns it before it is ready.
+// startExecutor starts a process, forking it if from is a fork server, and returns before it is
+// ready.
 func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, from uint64) (*executor, error) {
 	name := fmt.Sprintf("x%d", seq)
 	work, err := p.dirs.take(name)
@@ -63,7 +65,7 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, f
 	}
 	temp, err := p.temps.take(name)
 	if err != nil {
-		p.dirs.give(work)
+		p.dirs.put(work)
 		return nil, err
 	}
 	e := &executor{
@@ -72,8 +74,8 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, f
 	}
 	e.tryReuse = e.reuse
 	if err := e.launch(sp, from); err != nil {
-		p.dirs.give(work)
-		p.temps.give(temp)
+		p.dirs.put(work)
+		p.temps.put(temp)
 		return nil, err
 	}
 	return e, nil
@@ -121,7 +123,7 @@ func (e *executor) launch(sp *supervisor.Client, from uint64) error {
 		return err
 	}
 	e.proc = proc
-	e.limit = time.AfterFunc(readyLimit, e.kill)
+	e.limit = time.AfterFunc(readyTimeout, e.kill)
 	for _, t := range e.taps() {
 		go t.pump()
 	}
@@ -136,17 +138,18 @@ func (e *executor) taps() []*tap {
 	return []*tap{e.out, e.err, e.proto}
 }
 
-// assign gives the executor a job, after readied gave nil; false if the executor is dead already.
+// assign gives the executor a job, after readied has delivered nil. It returns false if the
+// executor is already dead.
 func (e *executor) assign(x *execution) bool {
 	if !e.take(x) {
 		return false
 	}
-	e.lease(x, 0) // before anybody can extend it
+	e.lease(x, 0) // before it can be extended
 	if !e.pool.attach(x, e) {
 		e.kill()
 		return true
 	}
-	if e.pool.late() {
+	if e.pool.leaseExpired() {
 		x.kill(true)
 		return true
 	}
@@ -159,7 +162,7 @@ func (e *executor) assign(x *execution) bool {
 		e.kill()
 		return true
 	}
-	if e.used.calls == 1 { // later ones are of the same target
+	if e.used.calls == 1 { // later calls are for the same target
 		e.confine(x)
 	}
 	if x.job.Timeout > 0 {
@@ -174,7 +177,7 @@ func (e *executor) assign(x *execution) bool {
 	return true
 }
 
-// onLine handles one protocol line; the tap calls it one line at a time.
+// onLine handles one protocol line. The tap calls it one line at a time.
 func (e *executor) onLine(line []byte) {
 	if len(bytes.TrimSpace(line)) == 0 {
 		return
@@ -197,7 +200,7 @@ func (e *executor) onLine(line []byte) {
 		return
 	}
 	if !ready {
-		e.greet(m)
+		e.handshake(m)
 		return
 	}
 	if x != nil {
@@ -205,8 +208,8 @@ func (e *executor) onLine(line []byte) {
 	}
 }
 
-// parseLine finds the message in a line. What a generator prints after the result of its task goes to the same pipe with the published
-// package, and can stand before a message, or alone.
+// parseLine finds the message in a line. With the published package, what a generator prints after
+// its task's result goes to the same pipe, and can precede a message or stand alone.
 func parseLine(line []byte) (m message, printed []byte) {
 	if json.Unmarshal(line, &m) == nil && m.Method != "" {
 		return m, nil
@@ -254,7 +257,8 @@ func (e *executor) dispatch(x *execution, m message) {
 	}
 }
 
-// handle handles a message. If that panics, the execution fails and its process ends: half of what it wanted may have been done.
+// handle handles a message. If the handler panics, the execution fails and its process is killed,
+// because the request may have been partially applied.
 func (e *executor) handle(f frame, x *execution, id int64, m message) error {
 	defer func() {
 		if p := recover(); p != nil {
@@ -276,30 +280,30 @@ func (e *executor) onLong() {
 	e.kill()
 }
 
-// greet checks the first message.
-func (e *executor) greet(m message) {
+// handshake validates the first message.
+func (e *executor) handshake(m message) {
 	next, err := checkReady(m)
 	e.mu.Lock()
-	e.next = next
+	e.nextProtocol = next
 	e.ready = err == nil
 	if e.limit != nil {
 		e.limit.Stop()
 	}
 	e.mu.Unlock()
-	e.sayReady(err)
+	e.signalReady(err)
 	if err != nil {
 		e.kill()
 	}
 }
 
-func (e *executor) sayReady(err error) {
+func (e *executor) signalReady(err error) {
 	select {
 	case e.readied <- err:
 	default:
 	}
 }
 
-// onOutput takes a line from descriptor 1 or 2.
+// onOutput handles a line from descriptor 1 or 2.
 func (e *executor) onOutput(level int, line []byte) {
 	line, message, marked := cutMessage(line)
 	if marked {
@@ -328,7 +332,7 @@ func (e *executor) onOutput(level int, line []byte) {
 	x.output(level, text)
 }
 
-// onMarked takes a log message that came with the output.
+// onMarked handles a log message that was embedded in the output.
 func (e *executor) onMarked(m logMessage) {
 	e.mu.Lock()
 	x := e.execution
@@ -347,14 +351,15 @@ func (e *executor) drainOutput() {
 	}
 }
 
-// onExit runs when the supervisor has reported the end of the process and of its group. The end of its output would not do, because sub-processes may
-// hold the pipes open. What is in the pipes still counts.
+// onExit runs when the supervisor has reported the end of the process and its group. EOF on its
+// output is not a reliable signal, because subprocesses may hold the pipes open. Data still in the
+// pipes is processed.
 func (e *executor) onExit(s supervisor.ExitStatus) {
 	e.mu.Lock()
 	x := e.execution
 	e.mu.Unlock()
 	if x != nil && s.Gone {
-		x.outcome(s) // nothing more counts
+		x.outcome(s) // ignore everything from here on
 	}
 	untouched := x != nil && e.used.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.unread()
 	e.proto.finish()
@@ -371,10 +376,10 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	}
 	tail := strings.TrimSpace(string(e.tail))
 	e.mu.Unlock()
-	e.sayReady(startError(s, tail))
-	e.takeBack()
+	e.signalReady(startError(s, tail))
+	e.removeLent()
 	e.pool.onExit(e, s)
-	if untouched { // it has ended between two calls
+	if untouched { // it exited between two calls
 		x.mu.Lock()
 		x.stopTimer()
 		x.mu.Unlock()
@@ -387,7 +392,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	e.mu.Lock()
 	e.clean = func() {
 		confine.RemoveTree(e.valuesDir)
-		e.giveBack(s)
+		e.releaseDirs(s)
 	}
 	held := e.held
 	e.mu.Unlock()
@@ -398,19 +403,21 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	e.pool.wg.Done()
 }
 
-// giveBack lets the directories be used again. If the supervisor is gone, processes may still use them, so they are removed.
-func (e *executor) giveBack(s supervisor.ExitStatus) {
+// releaseDirs returns the directories for reuse. If the supervisor is gone, processes may still be
+// using them, so they are removed instead.
+func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 	if s.Gone {
 		confine.RemoveTree(e.work.path)
 		confine.RemoveTree(e.temp.path)
 		return
 	}
-	e.pool.dirs.give(e.work)
-	e.pool.temps.give(e.temp)
+	e.pool.dirs.put(e.work)
+	e.pool.temps.put(e.temp)
 }
 
-// spec says how the process is started. Foreign adapters learn where temporary files go from the environment. Ours hears it with the
-// job, because its modules are imported in the node's environment.
+// spec returns the specification for starting the process. Foreign adapters get the temporary
+// directory from the environment. Our SDK receives it with the job, because its modules are
+// imported in the node's environment.
 func (e *executor) spec(from uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
 	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, From: from}
@@ -423,5 +430,5 @@ func (e *executor) spec(from uint64, files []*os.File) supervisor.Spec {
 func (e *executor) speaksNext() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.next
+	return e.nextProtocol
 }

@@ -10,13 +10,16 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// ErrFenced is what Run returns after KillAll, or after the supervisor has killed everything, until Revive.
+// ErrFenced is returned by Run after KillAll, or after the supervisor has killed everything, until
+// Revive is called.
 var ErrFenced = errors.New("the pool is fenced: every process was killed; call Revive before new work")
 
-// fenceLimit is how long the supervisor may take to kill executions. Then it is killed itself, which ends them as well.
-const fenceLimit = time.Second
+// fenceTimeout is how long the supervisor may take to kill executions. After that the supervisor
+// itself is killed, which ends them too.
+const fenceTimeout = time.Second
 
-// KillAll is the fence: every execution is killed and reported Lost, and Run refuses until Revive.
+// KillAll fences the pool: every execution is killed and reported Lost, and Run fails until Revive
+// is called.
 func (p *Pool) KillAll() {
 	p.mu.Lock()
 	if p.state != stateRunning {
@@ -29,7 +32,7 @@ func (p *Pool) KillAll() {
 	p.loseAll()
 	sup.KillAll()
 	p.wg.Go(func() {
-		limit := time.NewTimer(fenceLimit)
+		limit := time.NewTimer(fenceTimeout)
 		defer limit.Stop()
 		select {
 		case <-sup.Down():
@@ -41,7 +44,8 @@ func (p *Pool) KillAll() {
 	})
 }
 
-// loseAll marks every execution as lost, before processes are killed, and ends those that never began.
+// loseAll marks every execution as lost before processes are killed, and ends those that never
+// started.
 func (p *Pool) loseAll() {
 	p.mu.Lock()
 	for _, x := range p.executions {
@@ -57,7 +61,8 @@ func (p *Pool) loseAll() {
 	}()
 }
 
-// endLost ends executions that never began. Callers of the pool run it in a goroutine, because they must not be called back by a Host.
+// endLost ends executions that never started. Methods of the pool run it in a goroutine, because
+// they must not call back into a host.
 func endLost(executions []*execution) {
 	for _, x := range executions {
 		x.kill(true)
@@ -65,14 +70,15 @@ func endLost(executions []*execution) {
 	}
 }
 
-// dropWaiting empties the queue; called with mu held.
+// dropWaiting empties the queue and returns its executions. p.mu must be held.
 func (p *Pool) dropWaiting() []*execution {
 	lost := p.waiting
 	p.waiting = nil
 	return lost
 }
 
-// fenceLocked fences the pool if its supervisor has ended by itself, and returns the executions that never began; called with mu held.
+// fenceLocked fences the pool if its supervisor has exited on its own, and returns the executions
+// that never started. p.mu must be held.
 func (p *Pool) fenceLocked(sup *supervisor.Client) []*execution {
 	if p.supervisor != sup || p.state == stateStopped {
 		return nil
@@ -84,7 +90,8 @@ func (p *Pool) fenceLocked(sup *supervisor.Client) []*execution {
 	return p.dropWaiting()
 }
 
-// Revive puts a fenced pool back into service, with a new supervisor, so AliveUntil has to be called again.
+// Revive returns a fenced pool to service. It starts a new supervisor, so AliveUntil must be called
+// again.
 func (p *Pool) Revive(ctx context.Context) error {
 	p.mu.Lock()
 	sup, state := p.supervisor, p.state
@@ -102,7 +109,8 @@ func (p *Pool) Revive(ctx context.Context) error {
 		sup.Kill()
 		return fmt.Errorf("the old supervisor did not end in time and was killed; try again: %w", ctx.Err())
 	}
-	// Nothing that it has started is alive. It may still try to make a statement, which would come after the node is back, and be false then.
+	// None of its processes is alive. It may still try to send its statement, which would arrive
+	// after the node is back and be false by then.
 	sup.Kill()
 	fresh, err := p.startSupervisor()
 	if err != nil {
@@ -123,8 +131,9 @@ func (p *Pool) Revive(ctx context.Context) error {
 	return nil
 }
 
-// Lose ends executions whose leases have run out: they are killed at once and reported Lost. If the supervisor does not do it
-// in time, it is killed itself, and everything that it has started with it.
+// Lose ends executions whose leases have expired. They are killed immediately and reported Lost. If
+// the supervisor does not kill them in time, it is killed itself, along with everything it has
+// started.
 func (p *Pool) Lose(executionIDs []string) {
 	var waited []*execution
 	running := map[*execution]*executor{}
@@ -154,7 +163,7 @@ func (p *Pool) Lose(executionIDs []string) {
 			}
 		}
 		endLost(waited)
-		for end := time.Now().Add(fenceLimit); slices.ContainsFunc(killed, (*supervisor.Process).Alive); time.Sleep(fenceLimit / 50) {
+		for end := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, (*supervisor.Process).Alive); time.Sleep(fenceTimeout / 50) {
 			if time.Now().After(end) {
 				sup.Kill()
 				return

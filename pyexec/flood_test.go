@@ -125,7 +125,8 @@ func TestFloodsAreBounded(t *testing.T) {
 	}
 }
 
-// A log that takes nothing stops the writer: what is on its way is no more than the pipe and one read.
+// A log that takes nothing stops the writer: what is on its way is no more than the pipe and one
+// read.
 func TestBackPressure(t *testing.T) { eachWay(t, backPressure) }
 
 func backPressure(t *testing.T, way func(*Config)) {
@@ -141,7 +142,7 @@ func backPressure(t *testing.T, way func(*Config)) {
 	}
 	hold := make(chan struct{})
 	f := e.flood("counted", hold, file)
-	const most = 64<<10 + readSize + 4096
+	const maxCount = 64<<10 + readSize + 4096
 	// It stands when the count has not moved for a while.
 	last, since := uint64(0), time.Now()
 	for limit := time.Now().Add(20 * time.Second); time.Since(since) < 300*time.Millisecond || last == 0; time.Sleep(time.Millisecond) {
@@ -149,8 +150,8 @@ func backPressure(t *testing.T, way func(*Config)) {
 		if n != last {
 			last, since = n, time.Now()
 		}
-		if n > most {
-			t.Fatalf("%d bytes were written against a log that takes none, at most %d fit", n, most)
+		if n > maxCount {
+			t.Fatalf("%d bytes were written against a log that takes none, at most %d fit", n, maxCount)
 		}
 		if time.Now().After(limit) {
 			t.Fatalf("the writer does not come to stand: %d bytes", n)

@@ -9,58 +9,61 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// maxForkServers bounds how many modules are kept imported: those that were used last.
+// maxForkServers is the maximum number of modules that stay imported. The most recently used ones
+// are kept.
 const maxForkServers = 8
 
-// hotModules is how many modules get Config.Warm executors ahead; the others get one.
+// hotModules is the number of modules that get Config.Warm warm executors. The others get one.
 const hotModules = 2
 
-// The pauses before a fork server is started again.
+// Backoff before a fork server is restarted.
 const (
 	serverBackoff    = time.Second
 	serverBackoffMax = time.Minute
 )
 
-// forkServerState says whether executors can be forked.
+// forkServerState indicates whether executors can be forked.
 type forkServerState int
 
 const (
-	serverOff      forkServerState = iota // never: the module must not be forked, or nothing is forked here
-	serverCold                            // not before the module is used
-	serverDown                            // not before the timer rings, which starts the process again
+	serverOff      forkServerState = iota // never: the module must not be forked, or forking is disabled
+	serverCold                            // not until the module is used
+	serverDown                            // not until the timer restarts the process
 	serverStarting                        // as soon as the process has imported everything
 	serverUp
 )
 
-// forkServer is a process that has imported something and is forked to make executors, with the executors that were made ahead. The pool's mu
-// guards it.
+// forkServer is a process that has preloaded code and is forked to create executors, together with
+// its warm executors. It is guarded by the pool's mu.
 //
-// Starting Python and importing modules takes many times as long as a fork. So there is a fork server for each module that serves. It has imported
-// the module as discovered. For each interpreter there is also a plain one, which has imported the SDK only. It serves executions of modules that
-// have no fork server yet, or cannot have one: their executors import the module themselves. While there is no plain one either, executors are
-// started directly. So a fork server decides only how fast an execution begins, and never which code it runs.
+// Starting Python and importing modules takes many times longer than a fork, so each served module
+// has a fork server that has imported the module as discovered. Each interpreter also has a plain
+// fork server, which has imported only the SDK. It serves executions of modules that have no fork
+// server yet, or cannot have one; their executors import the module themselves. While there is no
+// plain fork server either, executors are started directly. A fork server therefore affects only
+// how fast an execution starts, never which code it runs.
 //
-// Each module has a process of its own because two modules may need a common helper in different states, and because one that is slow or breaks then
-// costs only itself.
+// Each module has its own process because two modules may need a shared helper in different states,
+// and so that a slow or broken module affects only itself.
 type forkServer struct {
-	py       *python // what the executors run with
-	snapshot string  // the code that is imported; "" = that of the SDK only, this is a plain one
+	py       *python // the executors' interpreter
+	snapshot string  // the imported code; "" for a plain server (SDK only)
 	name     string  // the configured module
 	modules  []string
 	state    forkServerState
 	closed   bool   // the code was replaced
-	deployed bool   // a plain one of deployed code
-	id       uint64 // of the process, 0 = there is none
+	deployed bool   // a plain server for deployed code
+	id       uint64 // the supervisor's ID for the process; 0 if there is none
 	hung     bool   // it was killed because it took too long to import
-	warned   bool   // the log says that nothing can be forked
+	warned   bool   // the failure to fork has been logged
 	unfit    string // why the module must not be forked
-	pause    time.Duration
-	timer    *time.Timer // in serverDown the next start, in serverStarting the limit
+	backoff  time.Duration
+	timer    *time.Timer // next start in serverDown, timeout in serverStarting
 	idle     []*executor // ready, oldest first
-	starting int         // executors
+	starting int         // number of executors starting
 }
 
-// newPlainServer makes the plain fork server of an interpreter.
+// newPlainServer returns the plain fork server for an interpreter.
 func newPlainServer(py *python) *forkServer {
 	fs := &forkServer{py: py}
 	if py.fork {
@@ -69,13 +72,13 @@ func newPlainServer(py *python) *forkServer {
 	return fs
 }
 
-// serverOf decides where an execution gets its executor; called with mu held.
+// serverOf selects the fork server that provides an execution's executor. p.mu must be held.
 func (p *Pool) serverOf(x *execution) *forkServer {
 	fs := p.forkServers[x.snapshot]
 	if fs == nil {
 		return p.plainServerOf(x.codebase.pythonOf(cmp.Or(x.codebase.code.byModule[x.job.Module], x.job.Module)))
 	}
-	if len(x.job.Environment) > 0 { // these variables have to be set before the import
+	if len(x.job.Environment) > 0 { // these variables must be set before the import
 		return p.plainServerOf(fs.py)
 	}
 	p.use(fs)
@@ -85,7 +88,8 @@ func (p *Pool) serverOf(x *execution) *forkServer {
 	return p.plainServerOf(fs.py)
 }
 
-// use notes that a module is used, and begins to import it if it was not among the last used; called with mu held.
+// use marks a module as most recently used, and starts its fork server if it is cold. p.mu must be
+// held.
 func (p *Pool) use(fs *forkServer) {
 	if p.recent[0] != fs {
 		p.recent = slices.DeleteFunc(p.recent, func(o *forkServer) bool { return o == fs })
@@ -106,7 +110,8 @@ func (p *Pool) use(fs *forkServer) {
 	}
 }
 
-// reassign decides anew for all waiting executions where they get an executor; called with mu held after a fork server has changed.
+// reassign reselects the fork server of every waiting execution after a fork server has changed.
+// p.mu must be held.
 func (p *Pool) reassign() {
 	p.serverChange.Broadcast()
 	for _, x := range p.waiting {
@@ -117,7 +122,8 @@ func (p *Pool) reassign() {
 	p.refill()
 }
 
-// trimPlain ends the idle executors of plain fork servers that are not needed any more; called with mu held.
+// trimPlain kills the idle executors of plain fork servers that are no longer needed. p.mu must be
+// held.
 func (p *Pool) trimPlain() {
 	for _, fs := range p.plain {
 		if !p.plainIsUsed(fs) {
@@ -126,7 +132,8 @@ func (p *Pool) trimPlain() {
 	}
 }
 
-// plainIsUsed says whether executions may come whose module has no fork server; called with mu held.
+// plainIsUsed reports whether executions may arrive whose module has no fork server. p.mu must be
+// held.
 func (p *Pool) plainIsUsed(plain *forkServer) bool {
 	some := false
 	for _, fs := range p.recent {
@@ -142,8 +149,8 @@ func (p *Pool) plainIsUsed(plain *forkServer) bool {
 	return !some && own
 }
 
-// warmIn gives how many executors of a fork server are kept ready; called with mu held.
-func (p *Pool) warmIn(fs *forkServer) int {
+// warmCount returns the number of executors to keep ready for a fork server. p.mu must be held.
+func (p *Pool) warmCount(fs *forkServer) int {
 	if p.paused {
 		return 0
 	}
@@ -162,7 +169,7 @@ func (p *Pool) warmIn(fs *forkServer) int {
 	return 0
 }
 
-// canStart says whether executors can be made now; called with mu held.
+// canStart reports whether executors can be created now. The pool's mu must be held.
 func (fs *forkServer) canStart() bool {
 	if fs.snapshot == "" {
 		return fs.state != serverStarting // it will be ready soon, or not at all
@@ -170,8 +177,8 @@ func (fs *forkServer) canStart() bool {
 	return fs.state == serverUp
 }
 
-// syncServers makes the fork servers fit the code that serves; called with mu held. Running executors of replaced code are children of the supervisor
-// and finish.
+// syncServers reconciles the fork servers with the code being served. Running executors of replaced
+// code are children of the supervisor and run to completion. p.mu must be held.
 func (p *Pool) syncServers() {
 	current := map[string]bool{}
 	for _, c := range p.codebases() {
@@ -205,7 +212,8 @@ func (p *Pool) syncServers() {
 	p.reassign()
 }
 
-// modulesOf gives the modules to import for the targets of a configured module, which comes first as in its discovery.
+// modulesOf returns the modules to import for the targets of a configured module. That module comes
+// first, as in its discovery.
 func modulesOf(name string, targets []Target) []string {
 	names := []string{name}
 	for _, t := range targets {
@@ -216,7 +224,7 @@ func modulesOf(name string, targets []Target) []string {
 	return names
 }
 
-// startServer starts the process of a fork server; called with mu held.
+// startServer starts the process of a fork server. p.mu must be held.
 func (p *Pool) startServer(fs *forkServer) {
 	fs.stopTimer()
 	if p.state != stateRunning {
@@ -241,9 +249,9 @@ func (p *Pool) startServer(fs *forkServer) {
 		return
 	}
 	fs.id = id
-	limit := readyLimit
+	limit := readyTimeout
 	if fs.snapshot != "" {
-		limit = p.aheadLimit
+		limit = p.preloadTimeout
 	}
 	fs.timer = time.AfterFunc(limit, func() {
 		p.mu.Lock()
@@ -255,12 +263,12 @@ func (p *Pool) startServer(fs *forkServer) {
 	})
 }
 
-// onServerEvent handles what the supervisor tells of a fork server; called with mu held.
+// onServerEvent handles a fork server event from the supervisor. p.mu must be held.
 func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, text string) {
 	switch event {
 	case supervisor.ForkServerReady:
 		fs.stopTimer()
-		fs.state, fs.pause, fs.warned = serverUp, 0, false
+		fs.state, fs.backoff, fs.warned = serverUp, 0, false
 		p.reassign()
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
@@ -277,7 +285,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 	}
 }
 
-// serverEnded starts a fork server again after a pause; called with mu held.
+// serverEnded restarts a fork server after a backoff. p.mu must be held.
 func (p *Pool) serverEnded(fs *forkServer, why string) {
 	fs.stopTimer()
 	fs.id = 0
@@ -285,7 +293,7 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 		return
 	}
 	if fs.hung && fs.snapshot != "" {
-		fs.unfit = "it is not imported within " + p.aheadLimit.String()
+		fs.unfit = "it is not imported within " + p.preloadTimeout.String()
 		p.warnNoServer(fs, fs.unfit)
 		fs.state = serverOff
 		p.reassign()
@@ -293,8 +301,8 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 	}
 	p.warnNoServer(fs, why)
 	fs.state = serverDown
-	fs.pause = min(max(serverBackoff, 2*fs.pause), serverBackoffMax)
-	fs.timer = time.AfterFunc(fs.pause, func() {
+	fs.backoff = min(max(serverBackoff, 2*fs.backoff), serverBackoffMax)
+	fs.timer = time.AfterFunc(fs.backoff, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if fs.state == serverDown && p.state == stateRunning {
@@ -304,7 +312,8 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 	p.reassign()
 }
 
-// warnNoServer says why executors are not forked. It says so once until the fork server was up again.
+// warnNoServer logs why executors are not forked, only once until the fork server has been up
+// again.
 func (p *Pool) warnNoServer(fs *forkServer, why string) {
 	if fs.warned {
 		return
@@ -317,7 +326,7 @@ func (p *Pool) warnNoServer(fs *forkServer, why string) {
 	p.log.Warn("every execution imports this module itself, which costs it time: it cannot be forked from a process that has imported it", "module", fs.name, "reason", why)
 }
 
-// stopServer ends a fork server and its idle executors; called with mu held.
+// stopServer stops a fork server and its idle executors. p.mu must be held.
 func (p *Pool) stopServer(fs *forkServer, state forkServerState) {
 	fs.stopTimer()
 	fs.state = state
@@ -329,7 +338,7 @@ func (p *Pool) stopServer(fs *forkServer, state forkServerState) {
 	p.killIdle(fs)
 }
 
-// killIdle ends the idle executors of a fork server; called with mu held.
+// killIdle kills the idle executors of a fork server. p.mu must be held.
 func (p *Pool) killIdle(fs *forkServer) {
 	idle := fs.idle
 	fs.idle = nil
@@ -345,11 +354,11 @@ func (fs *forkServer) stopTimer() {
 	}
 }
 
-// startServers starts the fork servers anew, for a new supervisor; called with mu held.
+// startServers restarts the fork servers under a new supervisor. p.mu must be held.
 func (p *Pool) startServers() {
 	p.reusable = nil
 	for _, fs := range append(slices.Clone(p.plain), p.recent...) {
-		fs.idle = nil // those of the last supervisor have ended with it, even if that is not reported yet
+		fs.idle = nil // they ended with the previous supervisor, even if not yet reported
 		fs.id, fs.warned = 0, false
 		if fs.state != serverOff && fs.state != serverCold {
 			p.startServer(fs)
@@ -357,7 +366,7 @@ func (p *Pool) startServers() {
 	}
 }
 
-// stopServers stops all timers and wakes awaitServers; called with mu held.
+// stopServers stops all timers and wakes awaitServers. p.mu must be held.
 func (p *Pool) stopServers() {
 	p.serverChange.Broadcast()
 	for _, fs := range append(slices.Clone(p.plain), p.recent...) {
@@ -365,7 +374,7 @@ func (p *Pool) stopServers() {
 	}
 }
 
-// plainServerOf gives the plain fork server of an interpreter.
+// plainServerOf returns the plain fork server of an interpreter.
 func (p *Pool) plainServerOf(py *python) *forkServer {
 	for _, fs := range p.plain {
 		if fs.py == py {

@@ -29,7 +29,8 @@ func childPids(pid int) []int {
 	return pids
 }
 
-// forkServersOf are the living fork servers among the children of a supervisor: their marks are above all others.
+// forkServersOf are the living fork servers among the children of a supervisor: their marks are
+// above all others.
 func forkServersOf(sup int) []int {
 	var found []int
 	for _, pid := range childPids(sup) {
@@ -115,7 +116,8 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 	}
 }
 
-// What the fork server has drawn is not drawn again by its executors, and each has a number of its own.
+// What the fork server has drawn is not drawn again by its executors, and each has a number of its
+// own.
 func TestForkedAreApart(t *testing.T) {
 	t.Parallel()
 	site := source(t, map[string]string{"sitecustomize.py": "import random\nrandom.random()\n"})

@@ -14,10 +14,10 @@ import (
 	"strings"
 )
 
-// maxManifest bounds what discover may print.
+// maxManifest is the maximum size of the output of discover.
 const maxManifest = 64 << 20
 
-// manifest is what discover prints; all but the targets are our SDK's addition.
+// manifest is the output of discover. All fields except Targets are additions of our SDK.
 type manifest struct {
 	Targets []Target `json:"targets"`
 	Errors  []struct {
@@ -32,20 +32,20 @@ type manifest struct {
 	Plain   []string `json:"plain"`
 }
 
-// found is what the discovery of one module has given.
-type found struct {
+// discoveredModule is the result of discovering one module.
+type discoveredModule struct {
 	name     string
 	snapshot string
 	digest   string
 	content  string // see Module.Files
 	sources  []importedFile
 	manifest manifest
-	why      string // it cannot be imported, or not all of it
+	why      string // why the import failed, in whole or in part
 	trace    string
 }
 
 // read decodes the manifest that the process has printed.
-func (f *found) read(out []byte, errText string) {
+func (f *discoveredModule) read(out []byte, errText string) {
 	if len(out) == 0 {
 		f.why, f.trace = "the process that imported it ended with status 0 before the import was complete: something in the code may call os._exit", errText
 		return
@@ -57,7 +57,7 @@ func (f *found) read(out []byte, errText string) {
 	if len(f.manifest.Errors) > 0 {
 		e := f.manifest.Errors[0]
 		f.why = fmt.Sprintf("%s: %s", strings.TrimPrefix(e.Type, "builtins."), e.Message)
-		if file, line := ownLine(e.Traceback); line > 0 && !strings.HasSuffix(e.Type, "SyntaxError") { // the text of a SyntaxError names the line
+		if file, line := lastUserLine(e.Traceback); line > 0 && !strings.HasSuffix(e.Type, "SyntaxError") { // a SyntaxError's message already names the line
 			f.why += fmt.Sprintf(" (%s, line %d)", file, line)
 		}
 		if e.Hint != "" {
@@ -67,10 +67,10 @@ func (f *found) read(out []byte, errText string) {
 			f.why = e.Module + ": " + f.why
 		}
 		f.trace = e.Traceback
-		if said := printed(errText); said != "" {
-			f.trace = strings.TrimRight(f.trace, "\n") + "\n\nThe import has printed:\n" + said + "\n"
-			if strings.HasSuffix(e.Type, "SystemExit") { // programs say before it why they end
-				f.why += ": " + lastLine(said)
+		if output := printed(errText); output != "" {
+			f.trace = strings.TrimRight(f.trace, "\n") + "\n\nThe import has printed:\n" + output + "\n"
+			if strings.HasSuffix(e.Type, "SystemExit") { // programs print the reason before they exit
+				f.why += ": " + lastLine(output)
 			}
 		}
 		return
@@ -80,7 +80,7 @@ func (f *found) read(out []byte, errText string) {
 	}
 }
 
-// printed is what modules have printed while they were imported.
+// printed returns what modules printed while they were imported.
 func printed(errText string) string {
 	var kept []string
 	for line := range strings.Lines(errText) {
@@ -91,8 +91,8 @@ func printed(errText string) string {
 	return strings.TrimSpace(strings.Join(kept, ""))
 }
 
-// check leaves out the modules of targets that are refused.
-func (f *found) check(refuses func(Target) error) {
+// check removes the modules that have refused targets.
+func (f *discoveredModule) check(refuses func(Target) error) {
 	if refuses == nil {
 		return
 	}
@@ -106,8 +106,9 @@ func (f *found) check(refuses func(Target) error) {
 	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t Target) bool { return bad[t.Module] })
 }
 
-// sum is a digest of the code of a module and of what it offers. It covers the sources in the snapshot, and the index with the times of the files.
-func (f *found) sum() string {
+// sum returns a digest of a module's code and targets. It covers the sources in the snapshot, and
+// the index with the file times.
+func (f *discoveredModule) sum() string {
 	if f.snapshot == "" {
 		return ""
 	}
@@ -118,7 +119,7 @@ func (f *found) sum() string {
 	}
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), ".code") || e.Name() == "seeds.json" {
-			continue // these are made of the source, but may differ each time
+			continue // derived from the source, but may differ each time
 		}
 		b, err := os.ReadFile(filepath.Join(f.snapshot, e.Name()))
 		if err != nil {
@@ -132,8 +133,8 @@ func (f *found) sum() string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// files is the digest for Module.Files, "" if it is not known.
-func (f *found) files() string {
+// files returns the digest for Module.Files, or "" if it is unknown.
+func (f *discoveredModule) files() string {
 	var index struct {
 		Modules map[string][]json.RawMessage `json:"modules"` // see _code/_snapshot.py
 	}
@@ -156,18 +157,20 @@ func (f *found) files() string {
 	return hex.EncodeToString(sum.Sum(nil)[:6])
 }
 
-// ownLine gives the last line of the user's own code in a traceback, 0 if there is none.
-func ownLine(traceback string) (file string, line int) {
+// lastUserLine returns the last location in the user's own code in a traceback. line is 0 if there
+// is none.
+func lastUserLine(traceback string) (file string, line int) {
 	for _, f := range slices.Backward(parseTraceback(traceback)) {
-		if f.Line > 0 && !strings.HasPrefix(f.File, "<") && !notOwn.MatchString(f.File) {
+		if f.Line > 0 && !strings.HasPrefix(f.File, "<") && !libraryFile.MatchString(f.File) {
 			return f.File, f.Line
 		}
 	}
 	return "", 0
 }
 
-// notOwn matches the files of installed packages, of Python's own library and of this package.
-var notOwn = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/|/coflux/(_[a-z]+/)?_[a-z_]+\.py$`)
+// libraryFile matches the files of installed packages, of Python's standard library and of this
+// package.
+var libraryFile = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/|/coflux/(_[a-z]+/)?_[a-z_]+\.py$`)
 
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)

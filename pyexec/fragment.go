@@ -9,15 +9,16 @@ import (
 	"sync"
 )
 
-// Fragment is a reference to bytes outside the JSON of a value. On the wire it is an array that begins with "fragment".
+// Fragment is a reference to bytes outside the JSON of a value. On the wire it is an array that
+// begins with "fragment".
 type Fragment struct {
 	Format   string // bytes, pickle, json, parquet; others are passed on
-	Path     string // absolute, of the file with the content
+	Path     string // absolute path of the file with the content
 	Size     int64
 	Metadata json.RawMessage // an object
 }
 
-// ParseFragment reads a reference; false when it is none to a fragment.
+// ParseFragment parses a reference. It returns false if the reference is not to a fragment.
 func ParseFragment(raw json.RawMessage) (f Fragment, ok bool) {
 	var kind string
 	parts := []any{&kind, &f.Format, &f.Path, &f.Size, &f.Metadata}
@@ -27,7 +28,7 @@ func ParseFragment(raw json.RawMessage) (f Fragment, ok bool) {
 	return f, true
 }
 
-// Reference writes the fragment as executors read it.
+// Reference encodes the fragment in the form that executors read.
 func (f Fragment) Reference() (json.RawMessage, error) {
 	metadata := f.Metadata
 	if len(metadata) == 0 || string(metadata) == "null" {
@@ -40,7 +41,8 @@ func (f Fragment) Reference() (json.RawMessage, error) {
 	return raw, nil
 }
 
-// hold keeps the files of a result until the function it returns is called, even when the process is gone.
+// hold keeps the files of a result until the returned function is called, even after the process is
+// gone.
 func (e *executor) hold(result *Value) (release func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -70,13 +72,13 @@ func (e *executor) dropFiles(v Value) {
 	}
 	for _, path := range paths {
 		if e.owns(path) {
-			_ = e.pool.area.user.Do(func() error { return os.Remove(path) }) // it goes with its directory otherwise
+			_ = e.pool.area.user.Do(func() error { return os.Remove(path) }) // otherwise removed with its directory
 		}
 	}
 }
 
-// owns says whether a file was made to carry a value: it lies in the directory for these, or where and as the published package
-// makes them. Others may be files of the user's.
+// owns reports whether a file was created to carry a value: it is in the values directory, or has
+// the location and name that the published package uses. Other files may belong to the user.
 func (e *executor) owns(path string) bool {
 	dir, name := filepath.Split(path)
 	dir = filepath.Clean(dir)

@@ -21,8 +21,9 @@ type message struct {
 	Params json.RawMessage `json:"params"`
 }
 
-// splitMessage reads a message as our SDK writes it, {"id":1,"method":"log","params":{...}}, and leaves the params to their handler. If the
-// json package parsed the whole line first, that would take twice as long.
+// splitMessage parses a message as our SDK writes it, {"id":1,"method":"log","params":{...}}, and
+// leaves the params to their handler. Parsing the whole line with the json package first would take
+// twice as long.
 func splitMessage(line []byte) (m message, ok bool) {
 	rest := line[min(1, len(line)):]
 	if after, numbered := bytes.CutPrefix(rest, []byte(`"id":`)); numbered {
@@ -42,15 +43,16 @@ func splitMessage(line []byte) (m message, ok bool) {
 	return m, true
 }
 
-// frame describes a method. A request is answered; code is the code of its refusals.
+// frame describes a protocol method. A request gets a reply; code is the error code of its
+// refusals.
 type frame struct {
 	request bool
 	code    string
 	handle  func(x *execution, id int64, params json.RawMessage) error
 }
 
-// frames is the table of everything an executor may say while it runs a job. A handler's error refuses a request; for a
-// notification it is logged.
+// frames lists the messages that an executor may send while it runs a job. A handler's error
+// refuses a request; for a notification it is logged.
 var frames = map[string]frame{
 	"execution_result": {handle: onResult},
 	"execution_error":  {handle: onError},
@@ -72,7 +74,7 @@ var frames = map[string]frame{
 	"checkpoint_update": {handle: onCheckpoints},
 	"flush":             {request: true, code: "flush_error", handle: onFlush},
 
-	"stream_register":    {request: true, code: "stream_error", handle: onStreamOpen}, // this and the next in streams.go
+	"stream_register":    {request: true, code: "stream_error", handle: onStreamOpen}, // this and the following are in streams.go
 	"stream_append":      {handle: onStreamItem},
 	"stream_close":       {handle: onStreamClose},
 	"stream_subscribe":   {handle: onStreamRead},
@@ -80,7 +82,7 @@ var frames = map[string]frame{
 	"stream_unsubscribe": {handle: onStreamLeave},
 }
 
-// parse decodes params; its error is a parse_error whatever the method.
+// parse decodes params. Its error is a parse_error forevery method.
 func parse(params json.RawMessage, into any) error {
 	if err := json.Unmarshal(params, into); err != nil {
 		return &RequestError{Code: "parse_error", Message: err.Error()}
@@ -91,10 +93,10 @@ func parse(params json.RawMessage, into any) error {
 func onResult(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Result      *Value `json:"result"`
-		Linger      Millis `json:"linger_ms"` // ours: how long threads and exit handlers may go on
+		Linger      Millis `json:"linger_ms"` // our extension: how long threads and exit handlers may run
 		FailedItems int    `json:"failed_items"`
 		leftovers
-		ownFigures
+		reportedUsage
 	}
 	if err := parse(params, &p); err != nil {
 		x.deliver(Result{Error: internal(fmt.Sprintf("the result could not be read: %v", err))})
@@ -109,7 +111,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Error  raisedWire `json:"error"`
 		Linger Millis     `json:"linger_ms"`
-		ownFigures
+		reportedUsage
 	}
 	if err := parse(params, &p); err != nil {
 		x.deliver(Result{Error: internal(fmt.Sprintf("the error could not be read: %v", err))})
@@ -272,7 +274,7 @@ func onSuspend(x *execution, id int64, params json.RawMessage) error {
 	if err := parse(params, &req); err != nil {
 		return err
 	}
-	x.endLines() // nothing that it sends after the answer is handled
+	x.endLines() // messages sent after the reply are ignored
 	slot := x.exec.replies.ordered(id, "suspend_error")
 	x.call(func(h Caller) {
 		h.Suspend(req, func(err error) {
@@ -318,7 +320,7 @@ type errorWire struct {
 	Type      string `json:"type"`
 	Message   string `json:"message"`
 	Traceback string `json:"traceback,omitempty"`
-	Exact     string `json:"exact,omitempty"` // this and the next are additions of ours
+	Exact     string `json:"exact,omitempty"` // this and the next field are our extensions
 	Where     string `json:"where,omitempty"`
 }
 
@@ -335,7 +337,8 @@ func wireOutcome(o *Outcome) outcomeWire {
 	return w
 }
 
-// explainMemoryError names the limit in a MemoryError, also in that of NumPy. Python's own has no message at all.
+// explainMemoryError adds the memory limit to the message of a MemoryError, including NumPy's.
+// Python's own has no message at all.
 func explainMemoryError(e *Error, l confine.Limits) {
 	if strings.HasSuffix(e.Type, "MemoryError") && l.Memory > 0 {
 		e.Message = fmt.Sprintf("%s: the limit is %d MiB", cmp.Or(e.Message, "no more memory"), l.Memory>>20)

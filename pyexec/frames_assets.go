@@ -8,20 +8,21 @@ import (
 	"slices"
 )
 
-// AssetRequest asks to make an asset. Files are to be stored, by their paths in the asset; Entries are what is stored already.
+// AssetRequest requests the creation of an asset. Files are to be stored, keyed by their paths in
+// the asset. Entries are already stored.
 type AssetRequest struct {
 	Files   map[string]string
 	Name    *string
 	Entries map[string]json.RawMessage // by path in the asset: [blob_key, size, metadata]
 }
 
-// Part is a part of a blob, in bytes. Length nil = to the end.
+// Part is a byte range of a blob. A nil Length means to the end.
 type Part struct {
 	Offset int64  `json:"offset"`
 	Length *int64 `json:"length"`
 }
 
-// AssetReply names the asset that was made; Reference is its form in values.
+// AssetReply identifies the created asset. Reference is its representation in values.
 type AssetReply struct {
 	AssetID   string          `json:"asset_id"`
 	Reference json.RawMessage `json:"reference"`
@@ -32,7 +33,8 @@ type AssetEntries struct {
 	Entries json.RawMessage `json:"entries"`
 }
 
-// assetPaths are files by their paths in the asset. The first generation of the protocol has a list, whose files are stored under their names.
+// assetPaths maps paths in the asset to files. The first protocol version sends a list, whose files
+// are stored under their base names.
 type assetPaths map[string]string
 
 func (p *assetPaths) UnmarshalJSON(data []byte) error {

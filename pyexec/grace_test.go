@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// graceful starts a body that notes when it is asked to end, with the grace given, and returns it with its processes.
+// graceful starts a body that notes when it is asked to end, with the grace given, and returns it
+// with its processes.
 func graceful(t *testing.T, way func(*Config), grace time.Duration, how string, timeout time.Duration) (*engine, *testHost, string, []int) {
 	t.Helper()
 	e := newEngine(t, func(c *Config) { way(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
@@ -44,7 +45,8 @@ func noGrace(t *testing.T, way func(*Config)) {
 	}
 }
 
-// With one the body and what is in its group are asked, by a cancellation and by a timeout, and may take their time.
+// With one the body and what is in its group are asked, by a cancellation and by a timeout, and may
+// take their time.
 func TestGraceIsGiven(t *testing.T) { eachWay(t, graceIsGiven) }
 
 func graceIsGiven(t *testing.T, way func(*Config)) {
@@ -98,7 +100,8 @@ func graceEnds(t *testing.T, way func(*Config)) {
 	}
 }
 
-// What a function leaves running is asked to end after it, and the log names it. What ends by itself is not named.
+// What a function leaves running is asked to end after it, and the log names it. What ends by
+// itself is not named.
 func TestLeftRunning(t *testing.T) { eachWay(t, leftRunning) }
 
 func leftRunning(t *testing.T, way func(*Config)) {
@@ -171,7 +174,8 @@ func fenceWaitsForNoGrace(t *testing.T, way func(*Config)) {
 	}
 }
 
-// Bodies do not inherit that the supervisor minds no signals: what they start ends when they ask for it.
+// Bodies do not inherit that the supervisor minds no signals: what they start ends when they ask
+// for it.
 func TestSubProcessesCanBeTerminated(t *testing.T) { eachWay(t, subProcessesCanBeTerminated) }
 
 func subProcessesCanBeTerminated(t *testing.T, way func(*Config)) {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// needGroups skips the test if control groups cannot be made here. COFLUX_TEST_GROUPS=must forbids it.
+// needGroups skips the test if cgroups cannot be made here. COFLUX_TEST_GROUPS=must forbids it.
 func needGroups(t *testing.T) confine.Groups {
 	t.Helper()
 	g := confine.OpenGroups()
@@ -54,7 +54,7 @@ func memoryOfAllTogether(t *testing.T, way func(*Config)) {
 	}
 }
 
-// groups are the control groups of the engine's executors.
+// groups are the cgroups of the engine's executors.
 func (e *engine) groups() []string {
 	left, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.Boot, "/", "-")+"-*"))
 	if err != nil {

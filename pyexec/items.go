@@ -1,7 +1,7 @@
 package pyexec
 
-// ItemRequest says that a call is made for an item of a map that was in a batch before. The fields
-// are those of scheduler.ItemCall.
+// ItemRequest marks a call for a map item that was previously part of a batch. The fields are those
+// of scheduler.ItemCall.
 type ItemRequest struct {
 	Batch      string       `json:"batch"`
 	Index      int          `json:"index"`
@@ -9,7 +9,7 @@ type ItemRequest struct {
 	Unrecorded bool         `json:"unrecorded"`
 }
 
-// ItemFailure is how an item ended, as the result of its batch has it.
+// ItemFailure is how an item failed, as recorded in the result of its batch.
 type ItemFailure struct {
 	Status string `json:"status"`
 	Error  struct {

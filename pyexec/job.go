@@ -6,32 +6,37 @@ import (
 	"time"
 )
 
-// Job is one execution: what to call with what.
+// Job describes one execution: the target to call and its arguments.
 type Job struct {
 	ExecutionID string
-	Code        string // names deployed code (Load) that has the module, "" for the pool's own
+	Code        string // deployed code (see Load) with the module; "" for the pool's own
 	Module      string
 	Target      string
 	Arguments   []Value
-	Outside     bool          // the arguments came from a client and not from Python, so annotations say what they become
-	Timeout     time.Duration // wall clock from the moment the process got the job; 0 = none
-	// Secrets are environment variables of this execution alone: they are set after its module was imported.
+	Outside     bool          // the arguments came from a client, so annotations determine their types
+	Timeout     time.Duration // wall clock time from when the process gets the job; 0 for none
+	// Secrets are environment variables for this execution only. They are set after its module is
+	// imported.
 	Secrets map[string]string
-	// Environment are those that are set before it, because libraries read variables such as CUDA_VISIBLE_DEVICES when they are imported.
+	// Environment holds variables that are set before the import, because libraries read variables
+	// such as CUDA_VISIBLE_DEVICES at import time.
 	Environment map[string]string
-	ScheduledAt int64  // for when the run was planned, milliseconds since 1970; 0 = for no time
-	Zone        string // the time zone of the schedule, "" = UTC
-	ZoneOffset  int    // seconds by which that is ahead of UTC at ScheduledAt
-	// Checkpoints are what earlier attempts have left, by name.
+	ScheduledAt int64  // scheduled time of the run, in Unix milliseconds; 0 for none
+	Zone        string // time zone of the schedule; "" for UTC
+	ZoneOffset  int    // offset of Zone from UTC at ScheduledAt, in seconds
+	// Checkpoints are the checkpoints of earlier attempts, by name.
 	Checkpoints map[string]Value
 	// History is nil unless the run is durable.
 	History *History
-	// Items is how many calls of the target the execution makes, one after the other. Its arguments are then a list with those of each call, and what the SDK adds; 0 = an ordinary call.
+	// Items is the number of sequential calls of the target that the execution makes, or 0 for an
+	// ordinary call. If it is set, the arguments are a list of each call's arguments, followed by
+	// the SDK's additions.
 	Items int
 	Run   string // executions with Items of different runs never share a process
-	Look  bool   // it runs the function of the target's trigger, instead of the target
-	Memo  bool   // equal calls that it makes share one result, if they do not say otherwise
-	// Streams is how its streams are written if the code does not say it, as the call had it: {"buffer": n or null, "timeout_ms"?: ms}.
+	Look  bool   // poll: run the target's trigger function instead of the target
+	Memo  bool   // its equal calls share one result by default
+	// Streams holds the call's stream settings, which apply unless the code specifies them:
+	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
 }
 
@@ -47,11 +52,11 @@ type History struct {
 	Steered []string `json:"steered,omitempty"`
 	// Recurrent reports that the step runs again if it returns None.
 	Recurrent bool `json:"recurrent,omitempty"`
-	// Unavailable says why nothing can be recorded, "" if it can.
+	// Unavailable is the reason why observations cannot be recorded, or "" if they can.
 	Unavailable string `json:"unavailable,omitempty"`
 }
 
-// executeLine makes the message that gives an executor its job.
+// executeLine builds the message that sends an executor its job.
 func (e *executor) executeLine(x *execution) ([]byte, error) {
 	type params struct {
 		ExecutionID string  `json:"execution_id"`
@@ -72,7 +77,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Memo        bool    `json:"memo,omitempty"`
 		Look        bool    `json:"look,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
-		Processors  float64 `json:"processors,omitempty"` // that it needs
+		Processors  float64 `json:"processors,omitempty"` // CPUs that it needs
 
 		Checkpoints map[string]Value `json:"checkpoints,omitempty"`
 		Streams     json.RawMessage  `json:"streams,omitempty"`
@@ -109,7 +114,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.ValuesDir, p.TempDir, p.Outside = e.valuesDir, e.temp.path, job.Outside
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
-		p.Processors, p.Look, p.History = x.processors, job.Look, job.History
+		p.Processors, p.Look, p.History = x.cpus, job.Look, job.History
 		p.Reuse, p.Offset = x.kind.calls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {

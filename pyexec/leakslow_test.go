@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// 5,000 executions, eight at a time, while executors, fork servers and supervisors are killed: each ends, and in the end nothing
-// is there that was not there in the beginning.
+// 5,000 executions, eight at a time, while executors, fork servers and supervisors are killed: each
+// ends, and in the end nothing is there that was not there in the beginning.
 func TestNothingLeaksInTheLongRun(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("it takes minutes; set COFLUX_SLOW=1")

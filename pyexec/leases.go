@@ -6,22 +6,24 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// AliveUntil says when executions end unless it is called again before (CLOCK_BOOTTIME nanoseconds), even if this process hangs.
-// 0 = never.
+// AliveUntil sets the deadline, in CLOCK_BOOTTIME nanoseconds, at which executions are killed
+// unless it is called again first. The deadline is enforced even if this process hangs. Zero means
+// never.
 func (p *Pool) AliveUntil(boottimeNanos int64) {
 	p.until.Store(boottimeNanos)
-	if s := p.inService(); s != nil {
+	if s := p.activeSupervisor(); s != nil {
 		s.AliveUntil(boottimeNanos)
 	}
 }
 
-// late says whether the lease of an execution that begins now is over already, because this process has hung since the job came.
-func (p *Pool) late() bool {
+// leaseExpired reports whether the lease of an execution that starts now has already expired,
+// because this process has hung since the job arrived.
+func (p *Pool) leaseExpired() bool {
 	until := p.until.Load()
 	return until > 0 && supervisor.Boottime() >= until
 }
 
-// Extend lets an execution live so much longer than AliveUntil says.
+// Extend lets an execution outlive the AliveUntil deadline by the given duration.
 func (p *Pool) Extend(executionID string, by time.Duration) {
 	p.mu.Lock()
 	x := p.executions[executionID]

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// An execution ends with its own lease, which the pool or the supervisor enforces. Others go on, and new ones begin once there is contact again.
+// An execution ends with its own lease, which the pool or the supervisor enforces. Others go on,
+// and new ones begin once there is contact again.
 func TestLeasesEndOneByOne(t *testing.T) { eachWay(t, leasesEndOneByOne) }
 
 func leasesEndOneByOne(t *testing.T, way func(*Config)) {
@@ -28,7 +29,7 @@ func leasesEndOneByOne(t *testing.T, way func(*Config)) {
 			if short.wait(t).ends() != "lost" {
 				t.Errorf("the short one ended as %q", short.ends())
 			}
-			for !e.pool.late() {
+			for !e.pool.leaseExpired() {
 				time.Sleep(time.Millisecond)
 			}
 			if h := e.run("echo", 1); h.ends() != "lost" {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Threads and exit handlers go on after the value. After an error, which another attempt may follow, they have 5 s. What is cut is named
-// in the log of the execution.
+// Threads and exit handlers go on after the value. After an error, which another attempt may
+// follow, they have 5 s. What is cut is named in the log of the execution.
 func TestWorkAfterTheResult(t *testing.T) { eachWay(t, workAfterTheResult) }
 
 func workAfterTheResult(t *testing.T, way func(*Config)) {

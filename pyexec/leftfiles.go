@@ -12,36 +12,37 @@ import (
 )
 
 const (
-	logInfo    = 2 // as log_info and log_warning have
+	logInfo    = 2 // the levels of log_info and log_warning
 	logWarning = 4
 
-	maxNamed  = 3      // how many files a line names
-	maxLooked = 10_000 // how many entries of a directory are looked at
+	maxNamed   = 3      // max files named in a log line
+	maxScanned = 10_000 // max directory entries scanned
 )
 
-// rubbish matches the names of files and directories that programs leave behind by themselves.
-var rubbish = regexp.MustCompile(`^(\..*|__pycache__|.*\.(pyc|lock|pid)|catboost_info|dask-(scratch|worker)-space|spark-warehouse|metastore_db|(derby|cufile)\.log)$`)
+// ignoredFiles matches the names of files and directories that programs create as a side effect.
+var ignoredFiles = regexp.MustCompile(`^(\..*|__pycache__|.*\.(pyc|lock|pid)|catboost_info|dask-(scratch|worker)-space|spark-warehouse|metastore_db|(derby|cufile)\.log)$`)
 
-// leftFiles are files that an execution has written to its working directory, which is removed at its end.
+// leftFiles are files that an execution has written to its working directory, which is removed at
+// its end.
 type leftFiles struct {
 	names []string // the first few
 	count int
 	size  int64
-	more  bool // not all were looked at
+	more  bool // the scan was truncated
 }
 
-// findLeft looks for files in a working directory. Those that are known are left out, and those that it finds become known.
+// findLeft finds the files in a working directory that are not in known, and adds them to known.
 func findLeft(dir string, known map[string]bool) (left leftFiles) {
-	looked := 0
+	scanned := 0
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if looked++; looked > maxLooked {
+		if scanned++; scanned > maxScanned {
 			left.more = true
 			return filepath.SkipAll
 		}
 		switch {
-		case err != nil || path == dir: // files that cannot be read are left out
+		case err != nil || path == dir: // skip unreadable files
 			return nil
-		case rubbish.MatchString(e.Name()):
+		case ignoredFiles.MatchString(e.Name()):
 			if e.IsDir() {
 				return filepath.SkipDir
 			}
@@ -57,7 +58,7 @@ func findLeft(dir string, known map[string]bool) (left leftFiles) {
 		left.count++
 		left.size += info.Size()
 		if len(left.names) < maxNamed {
-			name, _ := filepath.Rel(dir, path) // it lies below
+			name, _ := filepath.Rel(dir, path) // path is inside dir
 			left.names = append(left.names, strings.ToValidUTF8(name, "\uFFFD"))
 		}
 		return nil
@@ -65,7 +66,7 @@ func findLeft(dir string, known map[string]bool) (left leftFiles) {
 	return left
 }
 
-// String says what happens to the files and what to write instead.
+// String describes what happens to the files and how to keep them.
 func (l leftFiles) String() string {
 	if l.count == 1 && !l.more {
 		return fmt.Sprintf("%s (%s) was written to the working directory of this execution, which is removed at its end. To keep the file, return coflux.asset(%q) or write to an absolute path.",
@@ -82,11 +83,12 @@ func (l leftFiles) String() string {
 		count, humanize.Bytes(uint64(l.size)), names)
 }
 
-// noteFiles notes files that have become part of an asset, or came from one. The log does not name them.
+// noteFiles records files that have become part of an asset or came from one, so that they are not
+// logged.
 func (x *execution) noteFiles(kept bool, paths ...string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.keeps = x.keeps || kept
+	x.madeAssets = x.madeAssets || kept
 	for _, path := range paths {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(x.exec.work.path, path)
@@ -95,13 +97,14 @@ func (x *execution) noteFiles(kept bool, paths ...string) {
 	}
 }
 
-// logLeftFiles names the files in the log of the execution that will be removed with its working directory. If the execution has made assets, this is
-// information and not a warning, because its author knows the way. Called with mu held.
+// logLeftFiles logs the files that will be removed with the execution's working directory. If the
+// execution has created assets, it logs at info level instead of warning, because the author knows
+// how to keep files. x.mu must be held.
 func (x *execution) logLeftFiles() {
 	if x.exec == nil || x.killed.Load() {
 		return
 	}
-	if x.tidy = x.exec.work.cleanSince(x.began); x.tidy {
+	if x.workDirClean = x.exec.work.cleanSince(x.began); x.workDirClean {
 		return
 	}
 	var left leftFiles
@@ -113,7 +116,7 @@ func (x *execution) logLeftFiles() {
 		return
 	}
 	level, text := logWarning, left.String()
-	if x.keeps {
+	if x.madeAssets {
 		level = logInfo
 	}
 	x.host.Log(level, &text, nil)

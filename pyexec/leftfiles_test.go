@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// What an execution has written to its working directory is gone with it, so its log says that, before the result.
+// What an execution has written to its working directory is gone with it, so its log says that,
+// before the result.
 func TestLeftFiles(t *testing.T) { eachWay(t, leftFilesAreTold) }
 
 func leftFilesAreTold(t *testing.T, way func(*Config)) {
@@ -43,7 +44,8 @@ func leftFilesAreTold(t *testing.T, way func(*Config)) {
 	}
 }
 
-// Questions about relative paths are answered with "there is nothing", and not with an error. If the project has the path, the log says where.
+// Questions about relative paths are answered with "there is nothing", and not with an error. If
+// the project has the path, the log says where.
 func TestUnseenFiles(t *testing.T) { eachWay(t, unseenFilesAreTold) }
 
 func unseenFilesAreTold(t *testing.T, way func(*Config)) {
@@ -76,7 +78,7 @@ func unseenFilesAreTold(t *testing.T, way func(*Config)) {
 func TestLeftFilesAreBounded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for i := range maxLooked + 1 {
+	for i := range maxScanned + 1 {
 		write(t, filepath.Join(dir, strconv.Itoa(i)), "")
 	}
 	left := findLeft(dir, map[string]bool{})

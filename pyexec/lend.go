@@ -13,8 +13,10 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
-// area is where the processes of a pool have their files. If they run as another user, this user owns what they make there. They can enter the directory
-// but not list it, and names cannot be guessed, so they find only files of which they were told. The node's own directories stay closed.
+// area is the directory where a pool's processes keep their files. If they run as another user,
+// that user owns what they create there. They can enter the directory but not list it, and names
+// are unguessable, so they can reach only files whose paths they were given. The node's own
+// directories remain inaccessible.
 type area struct {
 	user *confine.User
 	dir  string
@@ -23,7 +25,7 @@ type area struct {
 // areaName is the name of the area in the scratch directory, if the processes run as another user.
 const areaName = "run"
 
-// openArea makes the area in the scratch directory.
+// openArea creates the area in the scratch directory.
 func openArea(u *confine.User, scratch string) (area, error) {
 	if u == nil {
 		return area{dir: scratch}, nil
@@ -42,7 +44,7 @@ func openArea(u *confine.User, scratch string) (area, error) {
 	return a, u.CheckAccess(a.dir)
 }
 
-// open lets the user make files in a directory of this program's.
+// open lets the user create files in a directory owned by this program.
 func (a area) open(dir string) error {
 	if a.user == nil {
 		return nil
@@ -50,7 +52,7 @@ func (a area) open(dir string) error {
 	return os.Chmod(dir, os.ModeSticky|0o733)
 }
 
-// make makes a directory that belongs to the processes.
+// make creates a directory owned by the processes' user.
 func (a area) make(dir string) error {
 	if a.user == nil {
 		return os.MkdirAll(dir, 0o700)
@@ -66,15 +68,17 @@ func (a area) make(dir string) error {
 	return a.user.Do(func() error { return os.Mkdir(dir, 0o700) })
 }
 
-// named makes a name one that cannot be guessed. It stays short, because the paths of sockets are.
+// named returns an unguessable variant of name. It is short, because socket paths are limited in
+// length.
 func (a area) named(name string) string {
 	if a.user == nil {
 		return name
 	}
-	return name + "-" + secretName()
+	return name + "-" + randomName()
 }
 
-// lend replaces the files that a value names by links that the process can read, if it runs as another user.
+// lend replaces the files that a value refers to with links that the process can read, if it runs
+// as another user.
 func (e *executor) lend(v Value) (Value, error) {
 	if e.pool.area.user == nil {
 		return v, nil
@@ -102,8 +106,8 @@ func (e *executor) lend(v Value) (Value, error) {
 }
 
 func (e *executor) lendFile(path string) (string, error) {
-	lent := filepath.Join(e.pool.area.dir, "lent-"+secretName())
-	// The directory that the file lies in stays closed: only the new name leads to it.
+	lent := filepath.Join(e.pool.area.dir, "lent-"+randomName())
+	// The file's directory remains inaccessible, so only the new name leads to it.
 	err := os.Chmod(path, 0o444)
 	if err == nil {
 		err = os.Link(path, lent)
@@ -123,8 +127,8 @@ func (e *executor) lendFile(path string) (string, error) {
 	return lent, nil
 }
 
-// takeBack removes what was lent; called when the process is gone.
-func (e *executor) takeBack() {
+// removeLent removes the lent files. It is called when the process is gone.
+func (e *executor) removeLent() {
 	e.mu.Lock()
 	lent := e.lent
 	e.lent = nil
@@ -148,5 +152,5 @@ func copyTo(path, target string) error {
 	return errors.Join(err, to.Chmod(0o444), to.Close())
 }
 
-// secretName makes a name that cannot be guessed.
-func secretName() string { return strings.ToLower(rand.Text()[:12]) }
+// randomName returns an unguessable name.
+func randomName() string { return strings.ToLower(rand.Text()[:12]) }

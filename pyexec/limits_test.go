@@ -15,7 +15,8 @@ import (
 
 const unlimited = "-1"
 
-// burners use a processor up, each with the executors of one way; the limit is set in the same way for all.
+// burners use a processor up, each with the executors of one way; the limit is set in the same way
+// for all.
 var burners = map[string]func(*engine) bool{
 	"burns":            func(e *engine) bool { return !e.pool.py.fork },
 	"burns_stubbornly": func(e *engine) bool { return e.allImported() },
@@ -89,7 +90,7 @@ func executionsComeAfterTheNode(t *testing.T, way func(*Config)) {
 	}
 }
 
-// memoryGroup makes a control group that holds little, and returns what puts a process into it.
+// memoryGroup makes a cgroup that holds little, and returns what puts a process into it.
 func memoryGroup(t *testing.T, size int) func(pid int) {
 	t.Helper()
 	name := fmt.Sprintf("coflux-test-%d", os.Getpid())
@@ -99,8 +100,8 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 			continue
 		}
 		t.Cleanup(func() { os.Remove(dir) })
-		// The kernel makes the file where the group can have a limit. Elsewhere, as in the directory that holds the groups of
-		// version 1, writing it would only make a file.
+		// The kernel makes the file where the group can have a limit. Elsewhere, as in the
+		// directory that holds the groups of version 1, writing it would only make a file.
 		if _, err := os.Stat(filepath.Join(dir, limit)); err != nil {
 			continue
 		}
@@ -116,7 +117,8 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 	return nil
 }
 
-// An execution that the kernel ends because memory is short says so; one that ends itself the same way does not.
+// An execution that the kernel ends because memory is short says so; one that ends itself the same
+// way does not.
 func TestOutOfMemory(t *testing.T) {
 	put := memoryGroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })

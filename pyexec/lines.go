@@ -6,28 +6,32 @@ import (
 	"time"
 )
 
-// logMessage is a line of log as Python sends it, with two additions of ours.
+// logMessage is a log line as Python sends it, with two extensions of ours.
 type logMessage struct {
 	Level    int              `json:"level"`
 	Template *string          `json:"template"`
 	Values   map[string]Value `json:"values"`
-	// Open marks a part of a line that the process has flushed before its end: true = the rest follows, false = this is the rest.
+	// Open marks part of a line that the process flushed before the line ended. It is true if more
+	// follows, and false for the last part.
 	Open *bool `json:"open"`
-	// Process is the one that user code has forked; 0 = the execution's own.
+	// Process identifies a process forked by user code, or is 0 for the execution's own.
 	Process int `json:"process"`
 }
 
-// logMark begins a log message in the captured output. Forked processes must not write to the channel of the execution, where
-// their messages could end up inside of others. So they send theirs in this way, as do threads that go on after the result.
+// logMark starts a log message in the captured output. Forked processes must not write to the
+// execution's channel, where their messages could be interleaved with others. They send their
+// messages this way instead, as do threads that keep running after the result.
 var logMark = []byte("\x1ecoflux ")
 
-// The parts of a line are one line of the log if no pause between them is longer than linePause, and if they come within lineLimit.
+// The parts of a line are joined into one log line if no pause between them exceeds linePause and
+// all arrive within lineLimit.
 const (
 	linePause = time.Second
 	lineLimit = 10 * time.Second
 )
 
-// openLine is a line that a process has flushed before its end, as print(".", end="", flush=True) does.
+// openLine is a line that a process has flushed before its end, as print(".", end="", flush=True)
+// does.
 type openLine struct {
 	level int
 	text  string
@@ -35,7 +39,7 @@ type openLine struct {
 	timer *time.Timer
 }
 
-// log passes a message on, and joins parts of lines. Those of one process come one after the other.
+// log forwards a message and joins partial lines. The parts from one process arrive in order.
 func (x *execution) log(m logMessage) {
 	x.linesMu.Lock()
 	defer x.linesMu.Unlock()
@@ -70,7 +74,7 @@ func (x *execution) log(m logMessage) {
 	line.timer.Reset(min(linePause, time.Until(line.began.Add(lineLimit))))
 }
 
-// endLine logs the line that a process has begun; called with linesMu held.
+// endLine logs the partial line of a process. x.linesMu must be held.
 func (x *execution) endLine(process int) {
 	line := x.lines[process]
 	delete(x.lines, process)
@@ -80,7 +84,7 @@ func (x *execution) endLine(process int) {
 	}
 }
 
-// endLines logs all lines that were begun.
+// endLines logs all partial lines.
 func (x *execution) endLines() {
 	x.linesMu.Lock()
 	defer x.linesMu.Unlock()
@@ -89,7 +93,8 @@ func (x *execution) endLines() {
 	}
 }
 
-// cutMessage looks for a log message in a line of captured output, where it may stand behind the beginning of another process's line.
+// cutMessage searches a line of captured output for a log message, which may follow the start of
+// another process's line.
 func cutMessage(line []byte) (before []byte, m logMessage, found bool) {
 	before, text, found := bytes.Cut(line, logMark)
 	if !found || json.Unmarshal(text, &m) != nil {

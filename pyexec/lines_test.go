@@ -10,7 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What forked processes print and log arrives as from the execution itself: whole lines, with level and logger.
+// What forked processes print and log arrives as from the execution itself: whole lines, with level
+// and logger.
 func TestLogsOfForkedProcesses(t *testing.T) { eachWay(t, logsOfForkedProcesses) }
 
 func logsOfForkedProcesses(t *testing.T, way func(*Config)) {
@@ -55,7 +56,8 @@ def fork():
 	}
 }
 
-// The parts of a line are joined until it ends, something else is logged, or nothing comes for a while.
+// The parts of a line are joined until it ends, something else is logged, or nothing comes for a
+// while.
 func TestPartsOfLines(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -83,7 +85,8 @@ def t():
 	}
 }
 
-// A message may stand behind the beginning of another process's line, and what only looks like one is output.
+// A message may stand behind the beginning of another process's line, and what only looks like one
+// is output.
 func TestCutMessage(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]struct {

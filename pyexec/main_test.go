@@ -42,7 +42,8 @@ func TestMain(m *testing.M) {
 // interpreter, and the embedded package, unpacked and compiled.
 type prepared struct{ python, sdk string }
 
-// base prepares them once. TestPackage and others that are about the search and the package do without.
+// base prepares them once. TestPackage and others that are about the search and the package do
+// without.
 var base = sync.OnceValues(func() (prepared, error) {
 	found, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
@@ -76,11 +77,12 @@ func scratch(t testing.TB) (dir, python string) {
 // executorTestEnv chooses Config.Executor for the tests that do not try both.
 const executorTestEnv = "COFLUX_TEST_EXECUTOR"
 
-// ahead as Config.Executor of a newEngine is fork, with the modules discovered and imported by fork servers.
+// ahead as Config.Executor of a newEngine is fork, with the modules discovered and imported by fork
+// servers.
 const ahead = "ahead"
 
-// eachWay runs a test with executors that are forked from a process that has imported the module. With COFLUX_SLOW=1, it also runs with those that are
-// forked without it, and with spawned ones.
+// eachWay runs a test with executors that are forked from a process that has imported the module.
+// With COFLUX_SLOW=1, it also runs with those that are forked without it, and with spawned ones.
 func eachWay(t *testing.T, test func(*testing.T, func(*Config))) {
 	t.Parallel()
 	ways := []string{ahead}

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// MetricDefinition says how a metric is to be drawn. Throttle is the most points a second, nil: no
-// limit.
+// MetricDefinition specifies how a metric is plotted. Throttle is the maximum number of points per
+// second, or nil for no limit.
 type MetricDefinition struct {
 	Group      *string  `json:"group"`
 	GroupUnits *string  `json:"group_units"`
@@ -22,7 +22,7 @@ type MetricDefinition struct {
 
 var errNoMetricKey = errors.New("a metric needs a key of 1 to 200 bytes")
 
-// maxMetricKey is the length of a key, in bytes.
+// maxMetricKey is the maximum length of a key, in bytes.
 const maxMetricKey = 200
 
 func onDefineMetric(x *execution, _ int64, params json.RawMessage) error {

@@ -8,7 +8,7 @@ import (
 )
 
 // TestNoticesMutations shows that the tests can fail.
-func TestNoticesMutations(t *testing.T) { mutationSuite.Noticed(t) }
+func TestNoticesMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
 // TestMutationsMatchSource fails when a change of the code has left a row behind.
 func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
@@ -36,11 +36,11 @@ var mutations = []mutation.Bug{
 	{"output waits in memory", "BackPressure", "pyexec/executor.go", "e.out.onLine = func(line []byte) { e.onOutput(1, line) }", "e.out.onLine = func(line []byte) { line = bytes.Clone(line); go e.onOutput(1, line) }"},
 	{"a forked child is the execution", "OddEnds", "pyexec/sdk/coflux/_runtime/_execute.py", "            _shutdown.exit_process()", "            pass"},
 	{"a failed child is the execution", "OddEnds", "pyexec/sdk/coflux/_runtime/_execute.py", "        if os.getpid() != channel.pid:\n            raise\n", ""},
-	{"the fence waits for the grace", "FenceEndsGraces", "pyexec/supervisor/server.go", "	s.grace.allOver()\n", ""},
+	{"the fence waits for the grace", "FenceEndsGraces", "pyexec/supervisor/server.go", "\ts.grace.removeAll()\n", ""},
 	{"the supervisor does not look at leases", "LeasesEndOneByOne", "pyexec/supervisor/leases.go", "leased := len(s.leases) > 0", "leased := false"},
 	{"there is no grace", "GraceIsGiven", "pyexec/ending.go", "{ e.proc.End() }", "{ e.proc.Kill() }"},
 	{"the grace has no end", "GraceEnds", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
-	{"the group has no grace", "GraceIsGiven", "pyexec/supervisor/reap.go", "ours && !s.grace.lasts(id) &&", "ours &&"},
+	{"the group has no grace", "GraceIsGiven", "pyexec/supervisor/reap.go", "ours && !s.grace.active(id) &&", "ours &&"},
 	{"signals are ignored in executors", "SubProcessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},
 	{"started executors have no limits", "Limits", "pyexec/supervisor/start.go", "		limits.Apply(pid)\n", ""},
 	{"forked executors have no limits", "Limits", "pyexec/supervisor/forkserver.go", "		s.Limits.Apply(pid)\n", ""},

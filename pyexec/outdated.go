@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// importedFile is a file as it was when it was imported.
+// importedFile records a source file as of its import.
 type importedFile struct {
 	file    string
 	copy    string // its name in the snapshot
@@ -16,7 +16,7 @@ type importedFile struct {
 }
 
 // readSources lists the files in the snapshot.
-func (f *found) readSources() (all []importedFile) {
+func (f *discoveredModule) readSources() (all []importedFile) {
 	var index struct {
 		Modules map[string][]json.RawMessage `json:"modules"` // see _code/_snapshot.py
 	}
@@ -35,8 +35,9 @@ func (f *found) readSources() (all []importedFile) {
 	return all
 }
 
-// Outdated names a source file that is not any more as it was when the code of a module was imported which serves, "" if there is none. Only the pool's
-// own modules can be outdated, not deployed code. Each submission asks, so it only looks at the times of the files, as long as these are the same.
+// Outdated returns a source file that has changed since the served code of a module was imported,
+// or "" if there is none. Only the pool's own modules can be outdated, not deployed code. It is
+// called forevery submission, so it reads a file only if its modification time has changed.
 func (p *Pool) Outdated(module string) string {
 	p.mu.Lock()
 	code := p.code.good[p.code.byModule[module]]
@@ -46,7 +47,7 @@ func (p *Pool) Outdated(module string) string {
 			continue
 		}
 		was, err := os.ReadFile(filepath.Join(code.snapshot, s.copy))
-		if err != nil { // newer code has replaced it just now
+		if err != nil { // just replaced by newer code
 			return ""
 		}
 		if now, err := os.ReadFile(s.file); err != nil || !bytes.Equal(now, was) {
@@ -56,7 +57,7 @@ func (p *Pool) Outdated(module string) string {
 	return ""
 }
 
-// Serves tells whether any code of the module has been imported.
+// Serves reports whether any code of the module has been imported.
 func (p *Pool) Serves(module string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,9 +65,10 @@ func (p *Pool) Serves(module string) bool {
 	return served
 }
 
-// Refresh has Watch import what lies on the disk now, without the usual pause, and returns when that was imported, or could not be. Watch must be running.
+// Refresh makes Watch import the current files without the usual debounce delay, and returns when
+// the import has succeeded or failed. Watch must be running.
 func (p *Pool) Refresh(ctx context.Context) error {
-	p.hurry.Store(true)
+	p.refreshPending.Store(true)
 	done := make(chan struct{})
 	select {
 	case p.refreshes <- done:

@@ -45,7 +45,8 @@ func makePipes(foreign bool) (*pipes, error) {
 			p.closeAll()
 			return nil, fmt.Errorf("cannot make a pipe: %w", err)
 		}
-		// Only our end is non-blocking: the flag belongs to the end, and Python expects blocking ones.
+		// Only our end is non-blocking. The flag is per end, and Python expects blocking
+		// descriptors.
 		theirs := fds[1]
 		if x.w == &p.cmdW {
 			theirs = fds[0]
@@ -56,7 +57,8 @@ func makePipes(foreign bool) (*pipes, error) {
 	return p, nil
 }
 
-// childFiles are the child's descriptors 0, 1, 2, ...: a foreign adapter speaks on stdin and stdout, the SDK on 3 and 4.
+// childFiles returns the child's descriptors 0, 1, 2, and so on. A foreign adapter uses stdin and
+// stdout for the protocol; the SDK uses 3 and 4.
 func (p *pipes) childFiles(foreign bool, null *os.File) []*os.File {
 	if foreign {
 		return []*os.File{p.cmdR, p.protoW, p.errW}

@@ -20,7 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// ErrStopped is what Run returns before Start and after Stop.
+// ErrStopped is returned by Run before Start and after Stop.
 var ErrStopped = errors.New("the pool is not running")
 
 // The states of a pool.
@@ -31,7 +31,7 @@ const (
 	stateStopped
 )
 
-// spawnBackoff is the pause after a warm process could not be started.
+// spawnBackoff is the delay after a warm process fails to start.
 const spawnBackoff = time.Second
 
 // Pool keeps warm executors and runs jobs in them. mu guards the fields below it.
@@ -41,7 +41,7 @@ type Pool struct {
 	log      hclog.Logger
 	null     *os.File
 
-	groups   confine.Groups // of executors; from Start on
+	groups   confine.Groups // cgroups of executors; set by Start
 	quick    sync.Map       // see isQuick
 	until    atomic.Int64   // see AliveUntil
 	hashSeed atomic.Uint32  // see SetHashSeed; written with mu held
@@ -49,7 +49,7 @@ type Pool struct {
 	wg    sync.WaitGroup // executors and starts
 	area  area
 	dirs  workDirs
-	temp  *TempDir // from Start on; temps makes directories in it
+	temp  *TempDir // set by Start; temps creates directories in it
 	temps workDirs
 
 	mu          sync.Mutex
@@ -59,32 +59,32 @@ type Pool struct {
 	starting    int
 	plain       []*forkServer          // one for each interpreter
 	forkServers map[string]*forkServer // by snapshot
-	recent      []*forkServer          // the same, last used first
-	reusable    []*executor            // idle ones that have run something, last used last
+	recent      []*forkServer          // the same, most recently used first
+	reusable    []*executor            // idle after a call, most recently used last
 	waiting     []*execution           // for an executor, oldest first
-	executions  map[string]*execution  // by the id of the execution
+	executions  map[string]*execution  // by execution ID
 	running     map[*execution]*executor
 	deployed    map[string]*codebase // by name
 	warned      map[string]bool
-	paused      bool // after a failed warm start, until the timer
+	paused      bool // after a failed warm start, until resume fires
 	resume      *time.Timer
 	peers       []supervisor.Statement
 
-	hurry     atomic.Bool        // modules serve as soon as they are imported, because somebody waits in Refresh
-	refreshes chan chan struct{} // for Watch; each is closed when a discovery has ended that began later
+	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
+	refreshes      chan chan struct{} // for Watch; each is closed when a later discovery has ended
 
-	serverChange *sync.Cond // of mu: the state of a fork server has changed, or the pool has stopped
+	serverChange *sync.Cond // on mu; a fork server changed state, or the pool stopped
 
 	// Tests set these to other values.
-	newWatcher func() (*fsnotify.Watcher, error) // fsnotify's
-	scanEvery  time.Duration                     // see scanEvery
-	slowImport time.Duration                     // see slowImport
-	aheadLimit time.Duration                     // how long a fork server may take to import a module
-	openGroups func() confine.Groups             // confine.OpenGroups
-	idleLimit  time.Duration                     // see idleLimit
+	newWatcher     func() (*fsnotify.Watcher, error) // fsnotify's
+	scanEvery      time.Duration                     // see scanEvery
+	slowImport     time.Duration                     // see slowImport
+	preloadTimeout time.Duration                     // how long a fork server may take to import a module
+	openGroups     func() confine.Groups             // confine.OpenGroups
+	idleTimeout    time.Duration                     // see idleTimeout
 }
 
-// New finds the interpreter and unpacks the SDK; nothing runs before Start.
+// New finds the interpreter and unpacks the SDK. Nothing runs until Start is called.
 func New(cfg Config) (*Pool, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -116,23 +116,23 @@ func New(cfg Config) (*Pool, error) {
 			code:         newCodeStore(filepath.Join(own.dir, "code")),
 			offers:       map[string]Module{},
 		},
-		cfg:         cfg,
-		log:         cfg.Logger,
-		area:        own,
-		dirs:        workDirs{root: own.dir, area: own},
-		temps:       workDirs{area: own},
-		forkServers: map[string]*forkServer{},
-		executions:  map[string]*execution{},
-		running:     map[*execution]*executor{},
-		deployed:    map[string]*codebase{},
-		warned:      map[string]bool{},
-		refreshes:   make(chan chan struct{}),
-		newWatcher:  fsnotify.NewWatcher,
-		scanEvery:   scanEvery,
-		slowImport:  slowImport,
-		aheadLimit:  cfg.DiscoverTimeout,
-		openGroups:  confine.OpenGroups,
-		idleLimit:   idleLimit,
+		cfg:            cfg,
+		log:            cfg.Logger,
+		area:           own,
+		dirs:           workDirs{root: own.dir, area: own},
+		temps:          workDirs{area: own},
+		forkServers:    map[string]*forkServer{},
+		executions:     map[string]*execution{},
+		running:        map[*execution]*executor{},
+		deployed:       map[string]*codebase{},
+		warned:         map[string]bool{},
+		refreshes:      make(chan chan struct{}),
+		newWatcher:     fsnotify.NewWatcher,
+		scanEvery:      scanEvery,
+		slowImport:     slowImport,
+		preloadTimeout: cfg.DiscoverTimeout,
+		openGroups:     confine.OpenGroups,
+		idleTimeout:    idleTimeout,
 	}
 	for _, py := range pythons {
 		p.plain = append(p.plain, newPlainServer(py))
@@ -141,7 +141,7 @@ func New(cfg Config) (*Pool, error) {
 	return p, nil
 }
 
-// Start starts the supervisor and the warm executors, for which it does not wait.
+// Start starts the supervisor and the warm executors. It does not wait for the executors.
 func (p *Pool) Start(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -197,7 +197,7 @@ func (p *Pool) clean() error {
 	return nil
 }
 
-// useSupervisor puts a supervisor into service; called with mu held.
+// useSupervisor makes sup the pool's supervisor. p.mu must be held.
 func (p *Pool) useSupervisor(sup *supervisor.Client) {
 	p.supervisor = sup
 	p.state = stateRunning
@@ -218,8 +218,9 @@ func (p *Pool) useSupervisor(sup *supervisor.Client) {
 	p.refill()
 }
 
-// Stop kills everything and waits. If ctx ends first, the supervisor is killed, and everything with it. The supervisor makes no statement, because the
-// node is alive and can speak for itself.
+// Stop kills all processes and waits for them. If ctx is done first, it kills the supervisor, and
+// everything with it. The supervisor sends no statement, because the node is alive and can report
+// for itself.
 func (p *Pool) Stop(ctx context.Context) error {
 	p.mu.Lock()
 	was, sup := p.state, p.supervisor
@@ -251,7 +252,8 @@ func (p *Pool) Stop(ctx context.Context) error {
 	return err
 }
 
-// silence ends a supervisor that still tries to make a statement: nothing that it has started is alive, and the node can speak for itself.
+// silence kills a supervisor that may still try to send its statement, once none of its processes
+// is alive. The node can report for itself.
 func (p *Pool) silence(sup *supervisor.Client) {
 	p.wg.Go(func() {
 		<-sup.Down()
@@ -259,18 +261,19 @@ func (p *Pool) silence(sup *supervisor.Client) {
 	})
 }
 
-// SetPeers replaces the list of peers that may hear from the supervisor, in this order, that the executions of a dead node are gone.
+// SetPeers replaces the ordered list of peers that the supervisor may notify that a dead node's
+// executions are gone.
 func (p *Pool) SetPeers(peers []supervisor.Statement) {
 	p.mu.Lock()
 	p.peers = slices.Clone(peers)
 	p.mu.Unlock()
-	if s := p.inService(); s != nil {
+	if s := p.activeSupervisor(); s != nil {
 		s.SetPeers(peers)
 	}
 }
 
-// inService gives the supervisor, or nil if the pool is not running.
-func (p *Pool) inService() *supervisor.Client {
+// activeSupervisor returns the supervisor, or nil if the pool is not running.
+func (p *Pool) activeSupervisor() *supervisor.Client {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state != stateRunning {
@@ -279,20 +282,21 @@ func (p *Pool) inService() *supervisor.Client {
 	return p.supervisor
 }
 
-// User runs the processes of the pool; nil = the user of this program.
+// User returns the user that runs the pool's processes, or nil for the user of this program.
 func (p *Pool) User() *confine.User { return p.cfg.User }
 
-// Interpreter runs the modules that have no environment of their own. It is empty for an adapter.
+// Interpreter returns the interpreter of modules without their own environment. It is empty for an
+// adapter.
 func (p *Pool) Interpreter() interpreter.Probe { return p.py.probe }
 
 func (p *Pool) warnOnce(method string, err error) {
-	if p.first(method) {
+	if p.firstTime(method) {
 		p.log.Warn("a message of an executor was ignored", "method", method, "error", err)
 	}
 }
 
-// first is true once for each name.
-func (p *Pool) first(name string) bool {
+// isFirstRun reports whether this is the first call with name.
+func (p *Pool) firstTime(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known := p.warned[name]
@@ -306,8 +310,7 @@ func (p *Pool) generation() int {
 	return p.code.generation
 }
 
-// Processes counts the Python processes of the pool: those that execute something, those that are ready for the next job, and fork
-// servers.
+// Processes counts the pool's Python processes: busy executors, idle executors and fork servers.
 func (p *Pool) Processes() (busy, idle, forkServers int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

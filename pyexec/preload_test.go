@@ -89,7 +89,8 @@ def order(order: Order):
     return order
 `
 
-// What one execution imports, each one imports again. So the process from which they are forked has imported all of it.
+// What one execution imports, each one imports again. So the process from which they are forked has
+// imported all of it.
 func TestForkedProcessesImportNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -14,29 +14,30 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// python says how executors are started.
+// python describes how executors are started.
 type python struct {
 	argv    []string // followed by execute or discover
 	env     []string
-	dir     string // where they start; empty = the node's directory
+	dir     string // working directory; empty for the node's
 	fork    bool
-	foreign bool // speaks on stdin and stdout; ours uses descriptors 3 and 4
+	foreign bool // uses stdin and stdout; our SDK uses descriptors 3 and 4
 	path    []string
 	probe   interpreter.Probe // empty for an adapter
 }
 
-// launcher starts the SDK with a search path that does not depend on the current directory, and without runpy, which
-// would cost every process some milliseconds.
+// launcher starts the SDK with a search path that does not depend on the current directory, and
+// without runpy, which would cost every process some milliseconds.
 const launcher = `import sys
 if sys.path[:1] == [""]: del sys.path[0]
 from coflux.__main__ import main
 sys.exit(main(sys.argv[1:]))`
 
-// programs gives the variables by which sub-processes find the programs of a virtual environment, or of conda's, before all others, as after its
-// activation. The directory of another interpreter is added only if PATH lacks it, because its place there is the user's choice.
-func programs(p interpreter.Probe, path string) []string {
+// activationEnv returns the variables that make subprocesses find the programs of a virtual or
+// conda environment first, as if it were activated. The directory of any other interpreter is added
+// only if PATH lacks it, because its position there is the user's choice.
+func activationEnv(p interpreter.Probe, path string) []string {
 	if path == "" {
-		path = "/usr/local/bin:/usr/bin:/bin" // without the variable these are searched
+		path = "/usr/local/bin:/usr/bin:/bin" // the default search path
 	}
 	bin, all := filepath.Dir(p.Executable), filepath.SplitList(path)
 	own := p.Venv != "" || p.Conda
@@ -52,8 +53,9 @@ func programs(p interpreter.Probe, path string) []string {
 	return env
 }
 
-// findPython decides what to run: the given adapter, otherwise an interpreter with the embedded package. An installed coflux package may
-// be of another release or project, so it is used only as an adapter.
+// findPython determines what to run: the given adapter, or else an interpreter with the embedded
+// package. An installed coflux package may be from another release or project, so it is used only
+// as an adapter.
 func findPython(cfg Config, own area) (*python, error) {
 	path, err := SearchPath(cfg.Path)
 	if err != nil {
@@ -88,13 +90,13 @@ func findPython(cfg Config, own area) (*python, error) {
 	}
 	because, _, _ := strings.Cut(why, "; passed over")
 	py := &python{argv: []string{found.Executable, "-c", launcher}, path: path, probe: found}
-	py.env = append(environment(cfg.Boot, path, sdkDir), programs(found, os.Getenv("PATH"))...)
+	py.env = append(environment(cfg.Boot, path, sdkDir), activationEnv(found, os.Getenv("PATH"))...)
 	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_BECAUSE="+because), cfg.User.Environment()...)
 	cfg.Logger.Info("using python", "path", found.Executable, "version", found.Release(), "because", why, "package", package_)
 	return py, nil
 }
 
-// SearchPath makes the directories absolute in which modules are looked for. All of them must exist.
+// SearchPath makes the directories of a module search path absolute. All of them must exist.
 func SearchPath(path []string) ([]string, error) {
 	if len(path) == 0 {
 		path = []string{"."}
@@ -113,7 +115,8 @@ func SearchPath(path []string) ([]string, error) {
 	return out, nil
 }
 
-// environment begins the search path with the embedded package, so that nothing else of its name comes before it.
+// environment returns the base environment of Python processes. The search path starts with the
+// embedded package, so that nothing of the same name shadows it.
 func environment(boot string, path []string, sdkDir string) []string {
 	var all []string
 	if sdkDir != "" {
@@ -132,15 +135,15 @@ func environment(boot string, path []string, sdkDir string) []string {
 
 func (py *python) command(words ...string) []string { return append(slices.Clone(py.argv), words...) }
 
-// setExecutor decides how executors come to be.
-func (py *python) setExecutor(way string) error {
+// setExecutor selects how executors are created.
+func (py *python) setExecutor(mode string) error {
 	switch {
-	case way == "spawn":
-	case way != "" && way != "fork":
-		return fmt.Errorf("--executor %s is not possible: give fork or spawn", way)
+	case mode == "spawn":
+	case mode != "" && mode != "fork":
+		return fmt.Errorf("--executor %s is not possible: give fork or spawn", mode)
 	case !py.foreign:
 		py.fork = true
-	case way == "fork":
+	case mode == "fork":
 		return errors.New("--executor fork is not possible with an adapter: give spawn")
 	}
 	return nil

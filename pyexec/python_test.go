@@ -40,7 +40,8 @@ func TestWrongPython(t *testing.T) {
 	}
 }
 
-// The embedded package is used whatever is installed: PyPI has another project's, and ours may be of another release.
+// The embedded package is used whatever is installed: PyPI has another project's, and ours may be
+// of another release.
 func TestInstalledPackage(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -128,7 +129,7 @@ func TestProgramsOfTheEnvironment(t *testing.T) {
 		{interpreter.Probe{Executable: "/opt/python/bin/python3"}, "/usr/bin", "PATH=/opt/python/bin:/usr/bin"},
 		{interpreter.Probe{Executable: "/opt/python/bin/python3"}, "", "PATH=/opt/python/bin:/usr/local/bin:/usr/bin:/bin"},
 	} {
-		if got := strings.Join(programs(c.p, c.path), " "); got != c.want {
+		if got := strings.Join(activationEnv(c.p, c.path), " "); got != c.want {
 			t.Errorf("%+v with %q: %s, want %s", c.p, c.path, got, c.want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// Run starts a job and returns at once; everything else goes to the host.
+// Run starts a job and returns immediately. All further events go to the host.
 func (p *Pool) Run(job Job, host Caller) error {
 	x := &execution{job: job, host: host, pool: p, lines: map[int]*openLine{}, files: map[string]bool{}}
 	p.mu.Lock()
@@ -36,13 +36,13 @@ func (p *Pool) Run(job Job, host Caller) error {
 		x.warning = fmt.Sprintf("each step imports the module %s itself, because %s", fs.name, fs.unfit)
 	}
 	target := from.code.find(job.Module, job.Target)
-	if job.Look { // the options of the workflow are not its own
-		target = &Target{Reuse: looksPerProcess}
+	if job.Look { // the workflow's options do not apply to a poll
+		target = &Target{Reuse: pollsPerProcess}
 	}
 	if x.limits = p.cfg.Limits; target.Limits != nil {
 		x.limits = x.limits.And(*target.Limits)
 	}
-	x.kind, x.processors = p.kindOf(x, target), target.Needs["cpu"]
+	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
 	p.executions[job.ExecutionID] = x
 	p.waiting = append(p.waiting, x)
 	p.match()
@@ -50,7 +50,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 	return nil
 }
 
-// match gives waiting executions to idle executors; called with mu held.
+// match assigns waiting executions to idle executors. p.mu must be held.
 func (p *Pool) match() {
 	p.waiting = slices.DeleteFunc(p.waiting, func(x *execution) bool {
 		e := p.takeReusable(x)
@@ -73,7 +73,7 @@ func (p *Pool) match() {
 	})
 }
 
-// requeue puts an execution back whose executor has died before it read the job.
+// requeue returns an execution to the queue after its executor died before reading the job.
 func (p *Pool) requeue(x *execution) {
 	p.mu.Lock()
 	delete(p.running, x)
@@ -90,7 +90,7 @@ func (p *Pool) requeue(x *execution) {
 	}
 }
 
-// refill starts as many executors as are waited for and kept warm; called with mu held.
+// refill starts enough executors for the waiting executions and the warm pool. p.mu must be held.
 func (p *Pool) refill() {
 	if p.state != stateRunning {
 		return
@@ -101,18 +101,19 @@ func (p *Pool) refill() {
 		p.startIn(x.server, waits[x.server])
 	}
 	for _, fs := range p.recent {
-		p.startIn(fs, waits[fs]+p.warmIn(fs)-len(fs.idle))
+		p.startIn(fs, waits[fs]+p.warmCount(fs)-len(fs.idle))
 	}
 	for _, fs := range p.plain {
-		p.startIn(fs, waits[fs]+p.warmIn(fs)-len(fs.idle))
+		p.startIn(fs, waits[fs]+p.warmCount(fs)-len(fs.idle))
 	}
 }
 
-// startIn starts executors until n of this fork server are starting, if that is possible; called with mu held.
+// startIn starts executors until n are starting for this fork server, if possible. p.mu must be
+// held.
 func (p *Pool) startIn(fs *forkServer, n int) {
 	limit := max(4, 2*runtime.NumCPU())
 	if fs.state == serverUp {
-		limit *= 2 // forks cost less, and least when many are asked for at once
+		limit *= 2 // forks are cheaper, especially when many are requested at once
 	}
 	for fs.starting < n && p.starting < limit && fs.canStart() {
 		p.starting++
@@ -165,7 +166,8 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 	}
 }
 
-// notForked ends a fork server that does not fork. When the supervisor reports its end, it is started again; called with mu held.
+// notForked kills a fork server that fails to fork. It is restarted when the supervisor reports its
+// exit. p.mu must be held.
 func (p *Pool) notForked(sup *supervisor.Client, fs *forkServer, from uint64) {
 	if p.supervisor == sup && fs.id == from && fs.state == serverUp {
 		fs.state = serverDown
@@ -174,8 +176,8 @@ func (p *Pool) notForked(sup *supervisor.Client, fs *forkServer, from uint64) {
 	p.reassign()
 }
 
-// failOne takes the execution out of the queue that has waited longest for an executor of this fork server, unless others
-// are coming for all; called with mu held.
+// failOne dequeues the execution that has waited longest for an executor of this fork server,
+// unless enough executors are starting for all of them. p.mu must be held.
 func (p *Pool) failOne(fs *forkServer) *execution {
 	n, first := 0, -1
 	for i, x := range p.waiting {
@@ -193,7 +195,7 @@ func (p *Pool) failOne(fs *forkServer) *execution {
 	return x
 }
 
-// pause holds warm starts back for a while after one failed; called with mu held.
+// pause suspends warm starts for a while after one has failed. p.mu must be held.
 func (p *Pool) pause(err error) {
 	if p.paused || p.state != stateRunning {
 		return
@@ -208,7 +210,7 @@ func (p *Pool) pause(err error) {
 	})
 }
 
-// attach says whether b may begin on e.
+// attach records that x runs on e, and reports whether x may start.
 func (p *Pool) attach(x *execution, e *executor) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -233,7 +235,7 @@ func (p *Pool) forget(x *execution) {
 	}
 }
 
-// onExit takes a dead executor out of the idle ones.
+// onExit removes a dead executor from the idle lists.
 func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -246,8 +248,8 @@ func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
 	p.refill()
 }
 
-// Kill ends an execution: SIGKILL to its process group, SIGTERM before it where there is a Config.KillGrace; no result, then
-// Terminated.
+// Kill ends an execution by sending SIGKILL to its process group, preceded by SIGTERM if
+// Config.KillGrace is set. The host receives Terminated, but no result.
 func (p *Pool) Kill(executionID string) {
 	p.mu.Lock()
 	x := p.executions[executionID]
@@ -268,7 +270,7 @@ func (p *Pool) Kill(executionID string) {
 	}
 }
 
-// dequeue takes an execution out of the queue; false if it is not there; called with mu held.
+// dequeue removes an execution from the queue and reports whether it was there. p.mu must be held.
 func (p *Pool) dequeue(x *execution) bool {
 	n := len(p.waiting)
 	p.waiting = slices.DeleteFunc(p.waiting, func(o *execution) bool { return o == x })

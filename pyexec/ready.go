@@ -9,13 +9,15 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// The versions of the protocol that are understood. The next one only adds to the first, except where the code asks for speaksNext.
+// Supported protocol versions. The newer one only adds to the first, except where the code checks
+// speaksNext.
 const (
 	apiVersion  = "0.11"
 	nextVersion = "0.12"
 )
 
-// checkReady says whether an adapter speaks the next generation.
+// checkReady validates an adapter's ready message and reports whether it uses the newer protocol
+// version.
 func checkReady(m message) (next bool, err error) {
 	if m.Method != "ready" {
 		return false, fmt.Errorf("expected ready message, got %s", m.Method)

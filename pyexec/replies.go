@@ -12,9 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// replies writes to one executor. Answers leave in the order of the requests, except those that may take long, such as
-// that to a select. It must not hold up the submit of another thread for which it waits. mu guards
-// the fields below it; the writing goroutine runs only while there is something to write.
+// replies writes to one executor. Replies are sent in request order, except those that may take
+// long, such as the reply to a select, which must not block another thread's submit that it is
+// waiting for. mu guards the fields below it. The writer goroutine runs only while there is
+// something to write.
 type replies struct {
 	f   *os.File
 	raw syscall.RawConn
@@ -23,14 +24,14 @@ type replies struct {
 	order   []*slot // ordered requests without a written answer
 	queue   [][]byte
 	writing bool
-	last    bool // to be closed when the queue is written
-	queued  int  // bytes, in all
-	sent    int  // of them, without those that are being written
-	before  int  // queued before the latest job
+	last    bool // close once the queue is written
+	queued  int  // total bytes queued
+	sent    int  // bytes sent, excluding those being written
+	before  int  // bytes queued before the latest job
 	closed  bool
 }
 
-// slot is the place of one answer.
+// slot is a placeholder for one reply.
 type slot struct {
 	r     *replies
 	id    int64
@@ -48,7 +49,7 @@ func newReplies(f *os.File) (*replies, error) {
 	return &replies{f: f, raw: raw}, nil
 }
 
-// ordered keeps a place in the order of answers.
+// ordered reserves a slot in the reply order.
 func (r *replies) ordered(id int64, code string) *slot {
 	s := &slot{r: r, id: id, code: code, queue: true}
 	r.mu.Lock()
@@ -57,7 +58,7 @@ func (r *replies) ordered(id int64, code string) *slot {
 	return s
 }
 
-// unordered makes a place outside of the order.
+// unordered returns a slot whose reply is sent out of order.
 func (r *replies) unordered(id int64, code string) *slot { return &slot{r: r, id: id, code: code} }
 
 type replyWire struct {
@@ -71,7 +72,7 @@ type errorCode struct {
 	Message string `json:"message"`
 }
 
-// answer is called once; later calls do nothing.
+// answer sends the reply. Later calls do nothing.
 func (s *slot) answer(result any, err error) {
 	s.once.Do(func() {
 		w := replyWire{ID: s.id, Result: result}
@@ -112,13 +113,13 @@ func (r *replies) send(line []byte) {
 	r.push(line)
 }
 
-// push is called with mu held.
+// push writes or queues a line. r.mu must be held.
 func (r *replies) push(line []byte) {
 	if r.closed {
 		return
 	}
 	r.queued += len(line)
-	if !r.writing && len(r.queue) == 0 && len(line) <= atOnce && r.now(line) {
+	if !r.writing && len(r.queue) == 0 && len(line) <= maxAtomicWrite && r.tryWrite(line) {
 		return
 	}
 	r.queue = append(r.queue, line)
@@ -128,11 +129,11 @@ func (r *replies) push(line []byte) {
 	}
 }
 
-// atOnce is how long a line may be that a pipe takes as a whole or not at all.
-const atOnce = 4096
+// maxAtomicWrite is the maximum length of a line that is written to a pipe atomically.
+const maxAtomicWrite = 4096
 
-// now writes a line if that is possible without waiting; called with mu held.
-func (r *replies) now(line []byte) bool {
+// tryWrite writes a line if it can do so without blocking. r.mu must be held.
+func (r *replies) tryWrite(line []byte) bool {
 	n := 0
 	if err := r.raw.Control(func(fd uintptr) { n, _ = unix.Write(int(fd), line) }); err != nil || n < len(line) {
 		return false
@@ -160,7 +161,7 @@ func (r *replies) write() {
 		}
 		r.mu.Lock()
 		r.sent += sent
-		if err != nil { // the executor is gone or does not want more; its end is reported elsewhere
+		if err != nil { // the executor is gone or closed its input; its exit is reported elsewhere
 			r.queue = nil
 			break
 		}
@@ -171,7 +172,7 @@ func (r *replies) write() {
 	}
 }
 
-// begin sends a job to a process that has read everything before it.
+// begin sends a job to a process that has read all earlier input.
 func (r *replies) begin(job []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -179,11 +180,11 @@ func (r *replies) begin(job []byte) {
 	r.push(job)
 }
 
-// unread says whether a process has ended without reading anything of its latest job.
+// unread reports whether the process exited without reading any of its latest job.
 func (r *replies) unread() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for end := time.Now().Add(time.Second); r.writing && time.Now().Before(end); r.mu.Lock() { // it finds no reader
+	for end := time.Now().Add(time.Second); r.writing && time.Now().Before(end); r.mu.Lock() { // the writer will fail without a reader
 		r.mu.Unlock()
 		time.Sleep(time.Millisecond)
 	}
@@ -197,7 +198,7 @@ func (r *replies) unread() bool {
 	return r.sent-left <= r.before
 }
 
-// finish ends the executor's input after what is queued.
+// finish closes the executor's input once the queue is written.
 func (r *replies) finish() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,7 +208,7 @@ func (r *replies) finish() {
 	}
 }
 
-// close ends the executor's input; what is still queued is dropped.
+// close closes the executor's input and drops what is still queued.
 func (r *replies) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -2,39 +2,42 @@ package pyexec
 
 import "time"
 
-// Result is how an execution ended: a value (nil = null), an error, or the timeout of its Job.
+// Result is how an execution ended: with a value (nil means null), an error, or the timeout of its
+// Job.
 type Result struct {
 	Value   *Value
 	Error   *Error
 	Timeout bool
-	// FailedItems is how many calls of a batch have failed for good. Value has their errors.
+	// FailedItems is the number of calls in a batch that failed permanently. Value holds their
+	// errors.
 	FailedItems int
-	// Release says that the files of Value, and those of its fragments, were read. Until it is called they stay, even when
-	// the process is gone. Nil when there is nothing to release.
+	// Release signals that the files of Value and of its fragments have been read. They are kept
+	// until it is called, even after the process is gone. It is nil if there is nothing to release.
 	Release func()
 
-	linger time.Duration // how long threads and exit handlers may go on
+	linger time.Duration // how long threads and exit handlers may keep running
 	after  leftovers
 }
 
-// Error is the failure of an execution. Retryable nil = no retry filter was configured.
+// Error is the failure of an execution. Retryable is nil if no retry filter was configured.
 type Error struct {
 	Type      string  `json:"type"`
 	Message   string  `json:"message"`
 	Frames    []Frame `json:"frames"`
 	Retryable *bool   `json:"retryable,omitempty"`
-	Vanished  bool    `json:"-"` // the process ended before the target gave a result or an error
+	Vanished  bool    `json:"-"` // the process exited before the target returned or raised
 
-	// Exact holds the exception's arguments and attributes as Python pickles them, base64; Where says which step raised it.
+	// Exact holds the exception's arguments and attributes, pickled and base64-encoded. Where
+	// identifies the step that raised it.
 	Exact string `json:"exact,omitempty"`
 	Where string `json:"where,omitempty"`
 }
 
-// TypeInternal is the type of failures that the code of the user did not raise.
+// TypeInternal is the type of failures that user code did not raise.
 const TypeInternal = "internal"
 
-// Frame is one level of a traceback, outermost first. Without a File it is a line of text (Code), or begins the frames of the
-// step that Name describes.
+// Frame is one level of a traceback, outermost first. Without a File it is a line of text (Code),
+// or begins the frames of the step that Name describes.
 type Frame struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
@@ -42,15 +45,15 @@ type Frame struct {
 	Code string `json:"code,omitempty"`
 }
 
-// Outcome is how a select was decided.
+// Outcome is the result of a select.
 type Outcome struct {
 	Winner int    // index into the handles
-	Status string // one of the Status words
-	Value  *Value // for ok; nil = null
+	Status string // one of the Status constants
+	Value  *Value // for ok; nil means null
 	Error  *Error // for error; for timeout and abandoned only the message, which may be missing
 }
 
-// Status words of an Outcome.
+// Statuses of an Outcome.
 const (
 	StatusOK        = "ok"
 	StatusError     = "error"
@@ -58,7 +61,7 @@ const (
 	StatusDismissed = "dismissed"
 	StatusTimeout   = "timeout"
 	StatusAbandoned = "abandoned"
-	StatusCrashed   = "crashed" // only the later generation of the protocol has it, for errors that are Vanished
+	StatusCrashed   = "crashed" // newer protocol version only, for Vanished errors
 )
 
 func internal(text string) *Error { return &Error{Type: TypeInternal, Message: text} }

@@ -9,61 +9,66 @@ import (
 )
 
 const (
-	// idleLimit is how long an idle process waits for the next call.
-	idleLimit = 5 * time.Minute
-	// mapIdleLimit is the same for processes that only batches share: what they hold, such as memory or a lock, is not wanted any more when these are over.
-	mapIdleLimit = 5 * time.Second
-	// ageLimit is how long after its first call a process may get another one.
-	ageLimit = time.Hour
+	// idleTimeout is how long an idle process waits for the next call.
+	idleTimeout = 5 * time.Minute
+	// mapIdleTimeout is the idle timeout of processes that only batches share. What they hold, such
+	// as memory or a lock, is no longer wanted once the batches have finished.
+	mapIdleTimeout = 5 * time.Second
+	// maxProcessAge is how long after its first call a process may get another one.
+	maxProcessAge = time.Hour
 )
 
-// kind says which executions may follow each other in one process (@task(reuse_process=True)): those of one target of the same code that have the same
-// variables.
-type kind struct {
-	calls          int    // how many may; 0 = each execution has a process of its own
-	batches        bool   // only those that make several calls anyway
-	run            string // theirs: what the module remembers of another run may be outdated
+// reuseKey determines which executions may run one after another in a process
+// (@task(reuse_process=True)): those with the same target, code and environment variables.
+type reuseKey struct {
+	calls          int    // max calls; 0 means one process per execution
+	batches        bool   // shared only by batches, which make several calls anyway
+	run            string // of the batches; module state from another run may be stale
 	codebase       *codebase
 	snapshot       string
 	module, target string
 	variables      string
-	needs          bool // resources of the node
+	needs          bool // it needs node resources
 }
 
-// history is what a process was used for. The executor's mu guards it, except kind, which is set with the first call.
-type history struct {
-	kind    kind
+// processHistory records what a process has been used for. The executor's mu guards it, except for
+// kind, which is set on the first call.
+type processHistory struct {
+	kind    reuseKey
 	calls   int
 	since   time.Time
 	leased  bool
-	extra   time.Duration // of the lease, as the supervisor knows it
-	stopped bool          // it gets nothing more
-	grouped bool          // it has a control group
-	// total is what is known to be used since its start, and before is what was known when it got its latest execution.
+	extra   time.Duration // lease extension, as known to the supervisor
+	stopped bool          // it gets no more calls
+	grouped bool          // it has a cgroup
+	// total is the known resource usage since the process started, and before is its value when the
+	// process got its latest execution.
 	total, before supervisor.Usage
 }
 
-// leftovers is what the SDK says at the end of a call about what it has left.
+// leftovers is the SDK's report of what a call has left behind.
 type leftovers struct {
-	Again   bool `json:"again"`   // nothing of the call is left that this process knows of, so it can run another one
-	Started bool `json:"started"` // it has had processes, and these may have left some
+	Again   bool `json:"again"`   // no known remains of the call, so the process can be reused
+	Started bool `json:"started"` // it started subprocesses, which may have left others
 }
 
-// batchesPerProcess is how many batches of map may share a process, and looksPerProcess how many looks of triggers.
-const batchesPerProcess, looksPerProcess = 10_000, 100_000
+// batchesPerProcess is the number of map batches that may share a process, and pollsPerProcess the
+// number of trigger polls.
+const batchesPerProcess, pollsPerProcess = 10_000, 100_000
 
-// kindOf decides whether an execution may share its process with others. Batches of map in one run do if they would have to import their module
-// themselves. Limits of processor time hold for the life of a process, so targets with one have a process for each call.
-func (p *Pool) kindOf(x *execution, t *Target) kind {
+// reuseKeyOf determines whether an execution may share its process with others. The map batches of
+// one run share a process if they would otherwise have to import their module themselves. CPU time
+// limits apply to the lifetime of a process, so targets with such a limit get one process per call.
+func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 	needs, calls := len(t.Needs) > 0, t.Reuse
 	batches := calls < 2 && x.job.Items > 0 && x.server.snapshot == ""
 	if batches {
 		calls = batchesPerProcess
 	}
 	if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).foreign || p.cfg.Keep == 0 {
-		return kind{needs: needs}
+		return reuseKey{needs: needs}
 	}
-	r := kind{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needs: needs}
+	r := reuseKey{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needs: needs}
 	if batches {
 		r.run = x.job.Run
 	}
@@ -71,12 +76,13 @@ func (p *Pool) kindOf(x *execution, t *Target) kind {
 		r.target = ""
 	}
 	if len(x.job.Secrets)+len(x.job.Environment) > 0 {
-		r.variables = fmt.Sprintf("%q %q", x.job.Secrets, x.job.Environment) // in the order of their names
+		r.variables = fmt.Sprintf("%q %q", x.job.Secrets, x.job.Environment) // sorted by name
 	}
 	return r
 }
 
-// takeReusable finds an idle process that may run the execution, the one that was used last; called with mu held.
+// takeReusable removes and returns the most recently used idle process that may run the execution,
+// or nil. p.mu must be held.
 func (p *Pool) takeReusable(x *execution) *executor {
 	for i, e := range slices.Backward(p.reusable) {
 		if x.kind.calls > 0 && e.used.kind == x.kind {
@@ -84,16 +90,16 @@ func (p *Pool) takeReusable(x *execution) *executor {
 			return e
 		}
 	}
-	if x.kind.needs { // the scheduler takes the resources of ended executions for free, but idle processes may hold them, such as memory of a GPU
+	if x.kind.needs { // the scheduler considers these resources free, but idle processes may hold them (GPU memory, for example)
 		p.dropReusable(func(e *executor) bool { return e.used.kind.needs })
 	}
 	return nil
 }
 
-// dropReusable ends idle processes; called with mu held.
-func (p *Pool) dropReusable(which func(*executor) bool) {
+// dropReusable ends the matching idle processes. p.mu must be held.
+func (p *Pool) dropReusable(match func(*executor) bool) {
 	p.reusable = slices.DeleteFunc(p.reusable, func(e *executor) bool {
-		if !which(e) {
+		if !match(e) {
 			return false
 		}
 		e.closeInput()
@@ -101,8 +107,8 @@ func (p *Pool) dropReusable(which func(*executor) bool) {
 	})
 }
 
-// isCurrent says whether new executions have the same code; called with mu held.
-func (p *Pool) isCurrent(r kind) bool {
+// isCurrent reports whether new executions would use the same code as r. p.mu must be held.
+func (p *Pool) isCurrent(r reuseKey) bool {
 	served := r.codebase == &p.codebase
 	for _, c := range p.deployed {
 		served = served || c == r.codebase
@@ -110,7 +116,7 @@ func (p *Pool) isCurrent(r kind) bool {
 	return served && r.codebase.code.serves(r.module, r.snapshot)
 }
 
-// take gives the process to an execution; false if it gets no more.
+// take assigns the process to an execution. It returns false if the process accepts no more.
 func (e *executor) take(x *execution) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -134,19 +140,21 @@ func (e *executor) hasEnded() bool {
 	return e.dead
 }
 
-// stop ends the process in the given way if it still runs the execution. A late cancellation or timeout must not end the next one.
-func (e *executor) stop(x *execution, how func()) bool {
+// stop calls terminate if the process is still running x. A late cancellation or timeout must not
+// end the next execution.
+func (e *executor) stop(x *execution, terminate func()) bool {
 	e.mu.Lock()
 	mine := e.execution == x
 	e.used.stopped = e.used.stopped || mine
 	e.mu.Unlock()
 	if mine {
-		how()
+		terminate()
 	}
 	return mine
 }
 
-// lease begins or extends the lease of the execution, if the process still runs it. The next one must not inherit a longer one.
+// lease starts or extends the lease of x, if the process is still running it. The next execution
+// must not inherit a longer lease.
 func (e *executor) lease(x *execution, extra time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -157,12 +165,13 @@ func (e *executor) lease(x *execution, extra time.Duration) {
 	e.proc.Lease(extra) // the supervisor gets this message before the process gets a later job
 }
 
-// reuse ends an execution whose result was delivered and keeps its process for the next one; false if the process has to end with it.
+// reuse ends an execution whose result was delivered and keeps its process for the next one. It
+// returns false if the process must end with the execution.
 func (e *executor) reuse(x *execution, after leftovers) bool {
 	if !after.Again || x.kind.calls == 0 || after.Started && e.proc.EndStrays() != nil || !e.release(x) {
 		return false
 	}
-	e.takeBack()
+	e.removeLent()
 	x.mu.Lock()
 	x.killed.Store(true) // nothing follows but the last call
 	x.mu.Unlock()
@@ -171,11 +180,12 @@ func (e *executor) reuse(x *execution, after leftovers) bool {
 	return true
 }
 
-// release takes the execution from the process. What it has left in its working directory goes.
+// release detaches the execution from the process and discards what it left in its working
+// directory.
 func (e *executor) release(x *execution) bool {
 	var fresh workDir
 	x.mu.Lock()
-	dirty, done := !x.tidy, x.done
+	dirty, done := !x.workDirClean, x.done
 	x.mu.Unlock()
 	if dirty {
 		var err error
@@ -185,7 +195,7 @@ func (e *executor) release(x *execution) bool {
 	}
 	e.mu.Lock()
 	ok := !e.dead && !e.used.stopped && done && !x.timedOut.Load() && !x.killed.Load() &&
-		e.used.calls < x.kind.calls && time.Since(e.used.since) < ageLimit
+		e.used.calls < x.kind.calls && time.Since(e.used.since) < maxProcessAge
 	old := fresh
 	if ok {
 		e.execution = nil
@@ -195,16 +205,17 @@ func (e *executor) release(x *execution) bool {
 	}
 	e.mu.Unlock()
 	if dirty {
-		e.pool.dirs.give(old)
+		e.pool.dirs.put(old)
 	}
 	return ok
 }
 
-// keep puts a process among the idle ones, or ends it if its code was replaced. Of too many, those go that were not used for longest.
+// keep adds a process to the idle list, or ends it if its code was replaced. If there are too many,
+// the least recently used are ended.
 func (p *Pool) keep(e *executor, x *execution) {
-	limit := p.idleLimit
+	limit := p.idleTimeout
 	if x.kind.batches {
-		limit = min(limit, mapIdleLimit)
+		limit = min(limit, mapIdleTimeout)
 	}
 	e.killAfter(limit, func() {
 		p.mu.Lock()

@@ -58,7 +58,8 @@ func (e *engine) discovered() *engine {
 	return e
 }
 
-// The process of a call runs the next one, which finds it as the first one did. It gets no other call if something of the last one is left.
+// The process of a call runs the next one, which finds it as the first one did. It gets no other
+// call if something of the last one is left.
 func TestReusedProcesses(t *testing.T) { eachWay(t, reusedProcesses) }
 
 func reusedProcesses(t *testing.T, way func(*Config)) {
@@ -197,7 +198,8 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	}
 }
 
-// Only executions that may see each other's memory share a process, and what an idle one holds is freed for others that need it.
+// Only executions that may see each other's memory share a process, and what an idle one holds is
+// freed for others that need it.
 func TestWhoSharesProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
@@ -234,7 +236,7 @@ func TestIdleProcessesEnd(t *testing.T) {
 	}
 	define := "@task(reuse_process=True)\ndef pid():\n    return os.getpid()\n"
 	write(define)
-	e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Keep, c.Executor = []string{dir}, []string{"kept"}, 2, ahead }, func(p *Pool) { p.idleLimit = time.Second })
+	e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Keep, c.Executor = []string{dir}, []string{"kept"}, 2, ahead }, func(p *Pool) { p.idleTimeout = time.Second })
 	call := func(secret string) int {
 		n, _ := strconv.Atoi(string(e.start(Job{Module: "kept", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 		return n
@@ -260,7 +262,8 @@ func TestIdleProcessesEnd(t *testing.T) {
 	gone(old)
 }
 
-// Batches of map share a process if each would import the module itself; other calls and other runs never do. Threads of the module itself do not end the process.
+// Batches of map share a process if each would import the module itself; other calls and other runs
+// never do. Threads of the module itself do not end the process.
 func TestBatchesShareAnImport(t *testing.T) {
 	t.Parallel()
 	const thread = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
@@ -297,7 +300,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 
 var number = regexp.MustCompile(`\d+`)
 
-// decided tells whether no fork server is starting.
+// decided reports whether no fork server is starting.
 func (e *engine) decided() bool {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()

@@ -73,7 +73,8 @@ func TestArgumentFromFile(t *testing.T) {
 	}
 }
 
-// One slot's worth of processes is enough for any depth: a waiting caller holds nothing that its callee needs.
+// One slot's worth of processes is enough for any depth: a waiting caller holds nothing that its
+// callee needs.
 func TestDeepRecursion(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Warm = 1 })
@@ -86,7 +87,8 @@ func TestDeepRecursion(t *testing.T) {
 	}
 }
 
-// vector is one value as sdk/tests/vectors.json has it; a fragment holds its content in place of its file.
+// vector is one value as sdk/tests/vectors.json has it; a fragment holds its content in place of
+// its file.
 type vector struct {
 	Python     string            `json:"python"`
 	Back       string            `json:"back"`
@@ -94,7 +96,8 @@ type vector struct {
 	References []json.RawMessage `json:"references"`
 }
 
-// The vectors that the Python package is tested with go through an execution unchanged: the same text, the same fragments.
+// The vectors that the Python package is tested with go through an execution unchanged: the same
+// text, the same fragments.
 func TestVectors(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("sdk/tests/vectors.json")

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// A process in a session of its own that is just becoming another program, so that its mark and its environment cannot be read, ends with
-// its execution all the same. Without the care for that, a few in a thousand stay.
+// A process in a session of its own that is just becoming another program, so that its mark and its
+// environment cannot be read, ends with its execution all the same. Without the care for that, a
+// few in a thousand stay.
 func TestStraysThatAreNew(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes half a minute: set COFLUX_SLOW=1")
@@ -38,7 +39,8 @@ func TestStraysThatAreNew(t *testing.T) {
 	all.Wait()
 }
 
-// Sub-processes end with their execution, whatever ends it, also those that have neither its group nor its session nor its environment.
+// Sub-processes end with their execution, whatever ends it, also those that have neither its group
+// nor its session nor its environment.
 func TestNothingEscapes(t *testing.T) { eachWay(t, nothingEscapes) }
 
 func nothingEscapes(t *testing.T, way func(*Config)) {

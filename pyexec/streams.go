@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// StreamRequest opens a stream of values that the execution hands over while it runs (stream_register).
+// StreamRequest opens a stream of values that the execution emits while it runs (stream_register).
 type StreamRequest struct {
-	Position int    `json:"position"`   // number of the request among those of the execution
-	Buffer   *int64 `json:"buffer"`     // how many items it may be ahead of its slowest reader; nil = any number
-	Timeout  Millis `json:"timeout_ms"` // for how long there may be no new item; 0 = for ever
+	Position int    `json:"position"`   // sequence number of the request within the execution
+	Buffer   *int64 `json:"buffer"`     // max items ahead of the slowest reader; nil for unlimited
+	Timeout  Millis `json:"timeout_ms"` // max time without a new item; 0 for unlimited
 }
 
-// StreamReply names the stream. The next item gets the number after Head, which is -1 for an empty stream.
+// StreamReply identifies the stream. The next item gets the number after Head, which is -1 for an
+// empty stream.
 type StreamReply struct {
 	ID    string `json:"id"`
 	Index int    `json:"index"`
@@ -29,10 +30,10 @@ type ReadRequest struct {
 	Stride       Stride `json:"stride"`
 }
 
-// Stride is a part of a stream: every Step-th item from Start on, below Stop.
+// Stride selects part of a stream: every Step-th item from Start up to, but excluding, Stop.
 type Stride struct {
 	Start int64  `json:"start"`
-	Stop  *int64 `json:"stop"` // nil = to the end
+	Stop  *int64 `json:"stop"` // nil means to the end
 	Step  int64  `json:"step"`
 }
 
@@ -42,20 +43,22 @@ type StreamItem struct {
 	Value  Value
 }
 
-// MarshalJSON writes it as a pair.
+// MarshalJSON encodes the item as a pair.
 func (i StreamItem) MarshalJSON() ([]byte, error) { return json.Marshal([]any{i.Number, i.Value}) }
 
-// Streams is how a Host speaks to a process about streams. After the end of the process it does nothing. Its methods never call the Host.
+// Streams is the interface through which a host sends stream messages to a process. After the
+// process has ended it does nothing. Its methods never call the host.
 type Streams interface {
-	// Demand allows the process to make more items for a stream that it writes, and Close has it stop.
+	// Demand allows the process to produce more items for a stream that it writes. Close makes it
+	// stop.
 	Demand(index int, items int64)
 	Close(index int, reason string)
-	// Items gives a reader what comes next, and Closed says that nothing follows.
+	// Items delivers the next items to a reader. Closed signals that no more follow.
 	Items(subscription int64, items []StreamItem) error
 	Closed(subscription int64, reason string, e *Error)
 }
 
-// streamLines are the messages to a process about streams.
+// streamLines implements Streams by writing protocol lines to a process.
 type streamLines struct{ execution *execution }
 
 func (s streamLines) Demand(index int, items int64) {
@@ -98,12 +101,13 @@ func (s streamLines) send(method string, params map[string]any) {
 	s.execution.exec.replies.send(append(line, '\n'))
 }
 
-// openStreams are those that a process writes. It goes on after its result until all are closed.
+// openStreams tracks the streams that a process writes. The process keeps running after its result
+// until all are closed.
 type openStreams struct {
 	mu     sync.Mutex // guards the rest
 	open   map[int]bool
 	waits  bool          // the result was delivered, and the process may end after the last stream
-	linger time.Duration // how long threads and exit handlers may go on then
+	linger time.Duration // how long threads and exit handlers may run after that
 }
 
 func (o *openStreams) opened(index int) {
@@ -115,14 +119,15 @@ func (o *openStreams) opened(index int) {
 	o.open[index] = true
 }
 
-// any says whether there are streams to be written.
+// any reports whether any stream is open.
 func (o *openStreams) any() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.open) > 0
 }
 
-// outlive says whether the process goes on after its result, because it has streams to write.
+// outlive reports whether the process keeps running after its result because it has streams to
+// write.
 func (o *openStreams) outlive(r Result) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -136,7 +141,7 @@ func (o *openStreams) closed(x *execution, index int) {
 	delete(o.open, index)
 	if o.waits && len(o.open) == 0 {
 		o.waits = false
-		x.exec.letEnd(x, o.linger)
+		x.exec.allowExit(x, o.linger)
 	}
 }
 

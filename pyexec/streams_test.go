@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A generator that does not stop when its stream has ended is no thread that may go on for as long as --linger says.
+// A generator that does not stop when its stream has ended is no thread that may go on for as long
+// as --linger says.
 func TestLeavingAGeneratorThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Linger = time.Hour })

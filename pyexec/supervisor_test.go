@@ -19,7 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// helperEnv makes the test binary a node: scratch directory, address of a peer, lease in milliseconds (0 = none).
+// helperEnv makes the test binary a node: scratch directory, address of a peer, lease in
+// milliseconds (0 = none).
 const helperEnv = "COFLUX_TEST_NODE"
 
 const helperBoot = "helper/"

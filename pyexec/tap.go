@@ -11,24 +11,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readSize is how much one read takes; buffers of it are shared, a tap holds one only while it reads.
+// readSize is the size of one read. Read buffers are pooled, and a tap holds one only while it
+// reads.
 const readSize = 64 << 10
 
 var readBuffers = sync.Pool{New: func() any { b := make([]byte, readSize); return &b }}
 
-// tap reads a pipe and hands complete lines (without the newline) to onLine, from whichever goroutine reads. mu makes
-// reading and handling one step, so that drain can be called from anywhere and returns when everything that was in the
-// pipe has been handled.
+// tap reads a pipe and passes complete lines, without the newline, to onLine on whichever goroutine
+// reads. mu makes reading and handling atomic, so that drain can be called from anywhere and
+// returns once everything that was in the pipe has been handled.
 type tap struct {
 	f      *os.File
 	raw    syscall.RawConn
 	onLine func(line []byte)
 	limit  int  // longest line kept
-	cut    bool // true: a longer line is handed over in pieces; false: it is an error
+	cut    bool // split longer lines instead of treating them as an error
 	onLong func()
 
-	before  func()       // called by pump when there is something, before it is read
-	onBytes func([]byte) // instead of onLine: everything as it comes
+	before  func()       // called by pump before it reads available data
+	onBytes func([]byte) // if set, receives raw data instead of onLine
 
 	mu   sync.Mutex
 	rest []byte // the beginning of an unfinished line
@@ -62,10 +63,10 @@ func (t *tap) pump() {
 	}
 }
 
-// drain handles what is in the pipe at this moment, and no more, because a sub-process may go on writing for ever. After it, nothing that was written
-// before a result can come after the result.
+// drain handles only what is currently in the pipe, because a subprocess may keep writing forever.
+// Afterwards, no output that was written before a result can arrive after the result.
 func (t *tap) drain() {
-	// What the pump has read already may still be being handled: that is waited for too.
+	// Also wait for data that pump has read but is still handling.
 	defer func() { t.mu.Lock(); t.mu.Unlock() }() //lint:ignore SA2001 the wait is the purpose
 	t.raw.Control(func(fd uintptr) {
 		left, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
@@ -86,7 +87,7 @@ func (t *tap) finish() {
 	t.f.Close()
 }
 
-// flush hands over an unfinished line of output; in a protocol an unfinished line is nothing.
+// flush passes on an unfinished line of output. An unfinished protocol line is discarded.
 func (t *tap) flush() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,14 +97,14 @@ func (t *tap) flush() {
 	t.rest = nil
 }
 
-// take reads once without blocking; n <= 0 means nothing more (the end, or EAGAIN).
-func (t *tap) take(fd, most int) (int, error) {
+// take reads once without blocking. n <= 0 means there is no more data (EOF or EAGAIN).
+func (t *tap) take(fd, maxBytes int) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	b := readBuffers.Get().(*[]byte)
 	defer readBuffers.Put(b)
 	for {
-		n, err := unix.Read(fd, (*b)[:min(most, readSize)])
+		n, err := unix.Read(fd, (*b)[:min(maxBytes, readSize)])
 		if err == unix.EINTR {
 			continue
 		}
@@ -127,7 +128,7 @@ func (t *tap) split(b []byte) {
 			t.onLine(b[:i])
 		} else if t.keep(b[:i]); len(t.rest) > 0 {
 			line := t.rest
-			t.rest = nil // a long line's memory is not held on to
+			t.rest = nil // do not retain a long line's memory
 			t.onLine(line)
 		}
 		b = b[i+1:]
@@ -152,7 +153,7 @@ func (t *tap) keep(b []byte) {
 	}
 }
 
-// runeEnd is n, or a little less if a UTF-8 character would be cut in two there.
+// runeEnd returns n, or slightly less if n would split a UTF-8 character.
 func runeEnd(b []byte, n int) int {
 	for i := n; i > n-4 && i > 0; i-- {
 		if b[i]&0xC0 != 0x80 {
@@ -162,12 +163,13 @@ func runeEnd(b []byte, n int) int {
 	return n
 }
 
-// shownLine is what a terminal would show of a line: a progress bar goes back with a carriage return and overwrites it.
+// shownLine returns what a terminal would show of a line, which a progress bar may overwrite after
+// a carriage return.
 func shownLine(line []byte) []byte {
 	line = bytes.TrimRight(line, "\r")
 	i := bytes.LastIndexByte(line, '\r')
 	if i >= 0 && len(bytes.TrimSpace(line[i:])) == 0 {
-		return nil // it was wiped away
+		return nil // the line was erased
 	}
 	return line[i+1:]
 }

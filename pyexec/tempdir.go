@@ -12,18 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TempDir is a directory of this process in the system's directory for temporary files. It lies there, and not in the data directory, because a path of
-// a socket has 107 characters at most, and libraries such as multiprocessing make sockets in it. Its lock tells others that the process is alive, also
-// programs that clear old temporary files away (systemd-tmpfiles).
+// TempDir is a directory owned by this process in the system's temporary directory. It is not in
+// the data directory because a socket path is limited to 107 characters, and libraries such as
+// multiprocessing create sockets in it. Its lock signals that the process is alive, including to
+// programs that clean up old temporary files (systemd-tmpfiles).
 type TempDir struct {
 	Path string
 	lock *os.File
 }
 
-// newTempDirs is how the directories begin until they are locked.
-const newTempDirs = "coflux-new-"
+// unlockedTempPrefix is the name prefix of directories that are not locked yet.
+const unlockedTempPrefix = "coflux-new-"
 
-// NewTempDir makes a directory coflux-KIND-NUMBER and removes those of the same kind that dead processes have left.
+// NewTempDir creates a directory coflux-KIND-NUMBER and removes those of the same kind that dead
+// processes have left.
 func NewTempDir(kind string) (*TempDir, error) {
 	tmp, err := filepath.Abs(os.TempDir())
 	if err != nil {
@@ -31,7 +33,7 @@ func NewTempDir(kind string) (*TempDir, error) {
 	}
 	prefix := "coflux-" + kind + "-"
 	old, _ := filepath.Glob(filepath.Join(tmp, prefix+"*")) // the patterns are valid
-	half, _ := filepath.Glob(filepath.Join(tmp, newTempDirs+"*"))
+	half, _ := filepath.Glob(filepath.Join(tmp, unlockedTempPrefix+"*"))
 	for _, d := range half {
 		if info, err := os.Stat(d); err == nil && time.Since(info.ModTime()) > time.Minute { // else it may be locked soon
 			old = append(old, d)
@@ -43,12 +45,13 @@ func NewTempDir(kind string) (*TempDir, error) {
 			lock.Close()
 		}
 	}
-	// It has another name until it is locked, because a process that starts just now would take it for a dead one's.
-	fresh, err := os.MkdirTemp(tmp, newTempDirs)
+	// Use a different name until the directory is locked, or a process starting now would mistake
+	// it for that of a dead process.
+	fresh, err := os.MkdirTemp(tmp, unlockedTempPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("a directory for temporary files cannot be made: %w; set TMPDIR to one that can be written", err)
 	}
-	d := &TempDir{Path: filepath.Join(tmp, prefix+strings.TrimPrefix(filepath.Base(fresh), newTempDirs))}
+	d := &TempDir{Path: filepath.Join(tmp, prefix+strings.TrimPrefix(filepath.Base(fresh), unlockedTempPrefix))}
 	if d.lock, err = lockDir(fresh); err == nil {
 		err = os.Rename(fresh, d.Path)
 	}
@@ -62,7 +65,8 @@ func NewTempDir(kind string) (*TempDir, error) {
 	return d, nil
 }
 
-// Remove removes the directory. What cannot be removed now is removed by the next process of the kind.
+// Remove removes the directory. Whatever cannot be removed now is removed by the next process of
+// the same kind.
 func (d *TempDir) Remove() {
 	confine.RemoveTree(d.Path)
 	d.lock.Close()

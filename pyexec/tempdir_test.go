@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A process removes the directories that dead ones of its kind have left, whenever that was, and no others.
+// A process removes the directories that dead ones of its kind have left, whenever that was, and no
+// others.
 func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -17,13 +18,13 @@ func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 		t.Fatal(err)
 	}
 	defer live.Remove()
-	for _, name := range []string{"coflux-kind-dead", newTempDirs + "dead", newTempDirs + "born", "stranger"} {
+	for _, name := range []string{"coflux-kind-dead", unlockedTempPrefix + "dead", unlockedTempPrefix + "born", "stranger"} {
 		if err := os.MkdirAll(filepath.Join(tmp, name, "scratch"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	long := time.Now().Add(-time.Hour)
-	if err := os.Chtimes(filepath.Join(tmp, newTempDirs+"dead"), long, long); err != nil {
+	if err := os.Chtimes(filepath.Join(tmp, unlockedTempPrefix+"dead"), long, long); err != nil {
 		t.Fatal(err)
 	}
 	mine, err := NewTempDir("kind")
@@ -39,7 +40,7 @@ func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 	for _, e := range entries {
 		left = append(left, e.Name())
 	}
-	want := []string{filepath.Base(live.Path), filepath.Base(mine.Path), newTempDirs + "born", "stranger"}
+	want := []string{filepath.Base(live.Path), filepath.Base(mine.Path), unlockedTempPrefix + "born", "stranger"}
 	slices.Sort(want)
 	if !slices.Equal(left, want) {
 		t.Errorf("left: %v, want %v", left, want)

@@ -11,8 +11,9 @@ const tracebackHead = "Traceback (most recent call last):"
 
 var frameLine = regexp.MustCompile(`^\s*File "(.*)", line (\d+), in (.*)$`)
 
-// parseTraceback splits Python's text into frames. A line between them, which names an exception from which the last one came,
-// becomes a frame that has nothing but Code; so does a text without frames. The last lines are the error's type and message.
+// parseTraceback splits a Python traceback into frames. A line between frames, which names a
+// chained exception, becomes a frame with only Code, as does a traceback without frames. The last
+// lines are the error's type and message.
 func parseTraceback(text string) []Frame {
 	if strings.TrimSpace(text) == "" {
 		return nil
@@ -42,7 +43,7 @@ func parseTraceback(text string) []Frame {
 	return frames
 }
 
-// formatTraceback is the other direction.
+// formatTraceback is the inverse of parseTraceback.
 func formatTraceback(frames []Frame) string {
 	if len(frames) == 0 {
 		return ""

@@ -16,15 +16,17 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// compileScript compiles the package ahead: where PYTHONDONTWRITEBYTECODE is set, as in many containers, every process
-// would otherwise do it again. It prints how the names of the compiled files end. They are not compared with the sources when
-// they are imported, because both are checked when a node starts.
+// compileScript precompiles the package. Where PYTHONDONTWRITEBYTECODE is set, as in many
+// containers, every process would otherwise compile it again. The script prints the suffix of the
+// compiled files. They are not compared with the sources on import, because both are verified when
+// a node starts.
 const compileScript = interpreter.OnlyPython + `
 import compileall, py_compile
 print(f".{sys.implementation.cache_tag}.pyc")
 sys.exit(not compileall.compile_dir(sys.argv[1], quiet=2, force=True, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH))`
 
-// compileSDK does it once per interpreter version, and again when a compiled file is not what it was.
+// compileSDK compiles the package once per interpreter version, and again if a compiled file has
+// changed.
 func compileSDK(own area, dir string, p interpreter.Probe) error {
 	marker := filepath.Join(dir, "compiled-"+p.Release())
 	noted, err := os.ReadFile(marker)
@@ -44,12 +46,13 @@ func compileSDK(own area, dir string, p interpreter.Probe) error {
 	return nil
 }
 
-// runCompile compiles the package and returns how the names of the compiled files end. Another user compiles into a directory of its own:
-// the interpreter may be one that it can change, and the package is not.
+// runCompile compiles the package and returns the suffix of the compiled files. Another user
+// compiles into a separate directory, because that user may be able to modify the interpreter but
+// must not modify the package.
 func runCompile(own area, dir string, p interpreter.Probe) (suffix string, err error) {
 	source := filepath.Join(dir, "coflux")
 	cmd := own.user.Command(context.Background(), p.Executable, "-S", "-c", compileScript, source)
-	cmd.Env = append(cmd.Env, "PYTHONPATH=") // a file like json.py may lie there
+	cmd.Env = append(cmd.Env, "PYTHONPATH=") // it may contain a file like json.py
 	made := ""
 	if own.user != nil {
 		made = filepath.Join(own.dir, own.named("compiled"))
@@ -88,7 +91,7 @@ func sdkPackages() []string {
 	return dirs
 }
 
-// takeCompiled copies the files that the user has compiled, so that they become this program's.
+// takeCompiled copies the files that the user has compiled, so that this program owns them.
 func takeCompiled(u *confine.User, from, to, suffix string) error {
 	var names []string
 	err := u.Do(func() (err error) {
@@ -110,7 +113,7 @@ func takeCompiled(u *confine.User, from, to, suffix string) error {
 	return err
 }
 
-// sumCompiled is a digest of the compiled files of one version.
+// sumCompiled returns a digest of the compiled files of one version.
 func sumCompiled(dir, suffix string) string {
 	var files []string
 	for _, pkg := range sdkPackages() {
@@ -128,8 +131,9 @@ func sumCompiled(dir, suffix string) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// unpackSDK puts the embedded package into the scratch directory, under a name made of its content, and returns the
-// directory for the search path. Files that are there already are compared, because a power cut may have damaged them.
+// unpackSDK writes the embedded package to the scratch directory, under a name derived from its
+// content, and returns the directory for the search path. Existing files are verified, because a
+// power failure may have damaged them.
 func unpackSDK(scratch string) (string, error) {
 	sum := sha256.New()
 	content := map[string][]byte{}
@@ -158,7 +162,7 @@ func unpackSDK(scratch string) (string, error) {
 	return dir, nil
 }
 
-// replaceFile writes a file in one step, because other processes may be reading it.
+// replaceFile writes a file atomically, because other processes may be reading it.
 func replaceFile(file string, content []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(file), ".new-")
 	if err != nil {

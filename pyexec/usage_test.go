@@ -43,9 +43,9 @@ func usage(t *testing.T, groups confine.Groups) {
 	const mib = 1 << 20
 	e, grouped := hungry(t, groups), groups.Dir != ""
 	for target, c := range map[string]struct {
-		least, most int64 // MiB
-		cpu         time.Duration
-		exact       bool
+		minimum, limit int64 // MiB
+		cpu            time.Duration
+		exact          bool
 	}{
 		"spike":    {195, 235, 250 * time.Millisecond, true},
 		"children": {240, 350, 800 * time.Millisecond, true},
@@ -56,7 +56,7 @@ func usage(t *testing.T, groups confine.Groups) {
 			continue
 		}
 		u := e.usedBy(t, target)
-		if u.Memory < c.least*mib || u.Memory > c.most*mib || u.CPU < c.cpu || u.Exact != (c.exact && grouped) {
+		if u.Memory < c.minimum*mib || u.Memory > c.limit*mib || u.CPU < c.cpu || u.Exact != (c.exact && grouped) {
 			t.Errorf("%s: %d MiB, %+v", target, u.Memory/mib, u)
 		}
 		if target == "files" && (u.Read/mib != 200 || u.Written/mib != 200) {
@@ -69,7 +69,7 @@ func usage(t *testing.T, groups confine.Groups) {
 	}
 }
 
-// inMemory tells whether temporary files are in memory, where they are no cache.
+// inMemory reports whether temporary files are in memory, where they are no cache.
 func inMemory(t *testing.T) bool {
 	var system unix.Statfs_t
 	return unix.Statfs(t.TempDir(), &system) == nil && system.Type == unix.TMPFS_MAGIC

@@ -16,10 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asServiceEnv makes the test's process one that is not root's and has only the capabilities that the packaged service has.
+// asServiceEnv makes the test's process one that is not root's and has only the capabilities that
+// the packaged service has.
 const asServiceEnv = "COFLUX_TEST_AS_SERVICE"
 
-// Python runs as another user, both for root and for a service that only has the capabilities for it.
+// Python runs as another user, both for root and for a service that only has the capabilities for
+// it.
 func TestOtherUser(t *testing.T) {
 	if os.Getenv(asServiceEnv) == "" {
 		if os.Geteuid() != 0 {
@@ -187,7 +189,8 @@ func otherIdentity(t *testing.T, o other) {
 	}
 }
 
-// Values that are files pass in both directions, although neither side can read the directories of the other.
+// Values that are files pass in both directions, although neither side can read the directories of
+// the other.
 func otherValues(t *testing.T, o other) {
 	closed := filepath.Join(o.data, "blobs")
 	text, _ := json.Marshal(strings.Repeat("long ", 50_000))
@@ -204,7 +207,8 @@ func otherValues(t *testing.T, o other) {
 	}
 }
 
-// Executions of one user neither find the files of each other nor touch their processes, nor those of the pool.
+// Executions of one user neither find the files of each other nor touch their processes, nor those
+// of the pool.
 func otherExecutions(t *testing.T, o other) {
 	file := filepath.Join(o.dir, "waits")
 	victim := o.hostile(t, "waits", file)

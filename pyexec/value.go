@@ -2,10 +2,13 @@ package pyexec
 
 import "encoding/json"
 
-// Value is a value as Python writes and reads it. Its field Value holds the JSON text untouched, so numbers keep theirs.
+// Value is a value as Python writes and reads it. The Value field holds the JSON text unchanged, so
+// numbers keep their representation.
 //
-// From an execution: a Path is readable until the Host method returns, or where there is a reply function until that is
-// called, or for Result until its Release is. The files of fragments are like a Path. To an execution: the file must stay until Terminated and is never changed.
+// In a value from an execution, Path is readable until the host method returns, or until the reply
+// function is called if there is one, or, for Result, until Release is called. The same applies to
+// the files of fragments. In a value sent to an execution, the file must remain until Terminated
+// and is never modified.
 type Value struct {
 	Type       string            `json:"type"`             // inline | file; anything else from a foreign adapter means null
 	Format     string            `json:"format,omitempty"` // json
@@ -14,8 +17,9 @@ type Value struct {
 	References []json.RawMessage `json:"references,omitempty"`
 	Metadata   json.RawMessage   `json:"metadata,omitempty"`
 
-	// Additions of ours. Key is the hex SHA-256 by which equal arguments are found, where it is not that of the JSON text.
-	// Exact is a small value as Python pickles it, base64, where the JSON does not say its exact type.
+	// Our extensions. Key is the hex SHA-256 that identifies equal arguments, if it differs from
+	// that of the JSON text. Exact is a small value, pickled and base64-encoded, if the JSON does
+	// not preserve its exact type.
 	Key   string `json:"key,omitempty"`
 	Exact string `json:"exact,omitempty"`
 	// Canonical and Local are as in state.Value.
@@ -23,7 +27,7 @@ type Value struct {
 	Local     bool   `json:"local,omitempty"`
 }
 
-// Inline makes the Value of a JSON text.
+// Inline returns the Value for a JSON text.
 func Inline(text json.RawMessage) Value {
 	return Value{Type: "inline", Format: "json", Value: text}
 }

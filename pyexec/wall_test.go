@@ -83,7 +83,7 @@ func FuzzMessages(f *testing.F) {
 		py := &python{}
 		p := &Pool{log: log, warned: map[string]bool{}, codebase: codebase{py: py}}
 		e := &executor{pool: p, valuesDir: dir, proc: proc, server: &forkServer{py: py}, replies: replies, proto: tap, err: tap, out: tap, ready: true, tryReuse: func(*execution, leftovers) bool { return true }}
-		x := &execution{pool: p, exec: e, host: &scriptHost{ended: make(chan struct{})}, files: map[string]bool{}, tidy: true}
+		x := &execution{pool: p, exec: e, host: &scriptHost{ended: make(chan struct{})}, files: map[string]bool{}, workDirClean: true}
 		e.execution = x
 		e.onLine(line)
 		e.onLine(line)

@@ -14,18 +14,22 @@ import (
 )
 
 const (
-	// quiet is how long files must be left alone before they are looked at: an editor writes in several steps.
-	quiet = 100 * time.Millisecond
-	// impatient is the longest that a busy writer can put that off.
-	impatient = 500 * time.Millisecond
-	// scanEvery is how often directories are read whose changes the kernel does not report. Links are checked as often, because a watch of a directory
-	// does not tell that a link to it leads elsewhere now.
+	// debounceDelay is how long files must be unchanged before they are imported, because an editor
+	// writes in several steps.
+	debounceDelay = 100 * time.Millisecond
+	// maxDebounceDelay is the longest that continuous writes can postpone the import.
+	maxDebounceDelay = 500 * time.Millisecond
+	// scanEvery is the polling interval for directories whose changes the kernel does not report.
+	// Symbolic links are checked at the same interval, because a directory watch does not report
+	// that a link to the directory has been retargeted.
 	scanEvery = time.Second
 )
 
-// Watch discovers, and discovers again whenever a source file changes, until ctx ends. It calls seen with what the modules offer each time
-// that some were imported. New executions use the new code from then on; running ones finish on theirs; broken code leaves the last
-// good one. Directories that cannot be watched are scanned once a second; the log says so once.
+// Watch runs a discovery, and another whenever a source file changes, until ctx is done. It calls
+// seen with the current discovery each time some modules have been imported. From then on, new
+// executions use the new code, while running ones finish on theirs. If the new code is broken, the
+// last good code is still served. Directories that cannot be watched are scanned once a second,
+// which is logged once.
 func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
 	s := &sources{log: p.log, watched: map[string]bool{}, scanned: map[string]string{}, links: map[string]string{}}
 	if w, err := p.newWatcher(); err != nil {
@@ -40,10 +44,10 @@ func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
 	scan := time.NewTicker(p.scanEvery)
 	defer scan.Stop()
 	events, errs := s.channels()
-	var since time.Time // of the first change that waits
+	var since time.Time // time of the first pending change
 	var refreshed []chan struct{}
-	look := p.newDiscoverer(ctx)
-	defer func() { look.end() }()
+	disc := p.newDiscoverer(ctx)
+	defer func() { disc.end() }()
 	for {
 		changed := false
 		select {
@@ -66,38 +70,39 @@ func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
 			changed = s.scan()
 		case <-due.C:
 			since = time.Time{}
-			look.begin()
+			disc.begin()
 		case done := <-p.refreshes:
 			refreshed = append(refreshed, done)
 			since = time.Time{}
-			due.Stop() // what has changed so far is imported now
-			look.begin()
-		case <-look.patience():
-			look.end() // what hangs may have been repaired
-			look.begin()
-		case r := <-look.reports:
+			due.Stop() // pending changes are imported now
+			disc.begin()
+		case <-disc.restartDue():
+			disc.end() // a hanging import may have been fixed
+			disc.begin()
+		case r := <-disc.reports:
 			p.findSources(s, r.files)
 			seen(r.discovery)
-		case <-look.ended:
-			look.finish()
-			if look.ended == nil { // otherwise the next one has begun
+		case <-disc.ended:
+			disc.finish()
+			if disc.ended == nil { // otherwise the next one has started
 				for _, done := range refreshed {
 					close(done)
 				}
 				refreshed = nil
-				p.hurry.Store(false)
+				p.refreshPending.Store(false)
 			}
 		}
 		if changed {
 			if since.IsZero() {
 				since = time.Now()
 			}
-			due.Reset(min(quiet, max(0, impatient-time.Since(since))))
+			due.Reset(min(debounceDelay, max(0, maxDebounceDelay-time.Since(since))))
 		}
 	}
 }
 
-// findSources adds the roots, the directories that the module names lead to, and those of the files that were imported.
+// findSources adds the roots, the directories that the module names lead to, and those of the files
+// that were imported.
 func (p *Pool) findSources(s *sources, files []string) {
 	for _, root := range p.py.path {
 		s.add(root, true)
@@ -114,15 +119,15 @@ func (p *Pool) findSources(s *sources, files []string) {
 	}
 }
 
-// sources are the directories with source files. Only Watch's goroutine uses it.
+// sources tracks the directories with source files. Only Watch's goroutine uses it.
 type sources struct {
-	w       *fsnotify.Watcher // nil = there is none
-	why     string            // and the reason
+	w       *fsnotify.Watcher // nil if unavailable
+	why     string            // why w is nil
 	log     hclog.Logger
 	watched map[string]bool
-	scanned map[string]string // directory -> what it looked like
+	scanned map[string]string // directory -> fingerprint
 	links   map[string]string // path with symbolic links -> directory; one may be switched to another release
-	told    bool
+	warned  bool
 }
 
 func (s *sources) channels() (chan fsnotify.Event, chan error) {
@@ -132,8 +137,9 @@ func (s *sources) channels() (chan fsnotify.Event, chan error) {
 	return s.w.Events, s.w.Errors
 }
 
-// add is called again for known directories: one that was replaced needs a new watch, the others lose nothing. One that
-// must be there, and is not yet, is looked for.
+// add watches a directory. It may be called again for a known directory: one that was replaced
+// needs a new watch, and others are unaffected. If must is set and the directory does not exist
+// yet, it is polled for.
 func (s *sources) add(dir string, must bool) {
 	if place, err := filepath.EvalSymlinks(dir); err == nil && place != dir {
 		s.links[dir] = place
@@ -164,25 +170,26 @@ func (s *sources) add(dir string, must bool) {
 
 func (s *sources) scanInstead(dir, why string) {
 	if _, known := s.scanned[dir]; !known {
-		s.scanned[dir] = look(dir)
+		s.scanned[dir] = dirFingerprint(dir)
 	}
-	if why != "" && !s.told {
-		s.told = true
+	if why != "" && !s.warned {
+		s.warned = true
 		s.log.Warn("source files are looked at once a second: their changes are not told", "reason", why)
 	}
 }
 
-// scan says whether a scanned directory looks different or a link leads elsewhere; new directories are scanned as well.
+// scan reports whether a scanned directory has changed or a link has been retargeted. New
+// directories are scanned too.
 func (s *sources) scan() bool {
 	changed := false
 	for link, before := range s.links {
-		if now, _ := filepath.EvalSymlinks(link); now != before { // "" while it leads nowhere
+		if now, _ := filepath.EvalSymlinks(link); now != before { // "" while the link is dangling
 			changed = true
 			s.links[link] = now
 		}
 	}
 	for dir, before := range s.scanned {
-		if now := look(dir); now != before {
+		if now := dirFingerprint(dir); now != before {
 			changed = true
 			s.scanned[dir] = now
 			entries, _ := os.ReadDir(dir)
@@ -196,8 +203,9 @@ func (s *sources) scan() bool {
 	return changed
 }
 
-// look describes the source files and directories in a directory: every change of one changes it.
-func look(dir string) string {
+// dirFingerprint returns a string that changes whenever a source file or subdirectory of dir
+// changes.
+func dirFingerprint(dir string) string {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "none"
@@ -211,7 +219,7 @@ func look(dir string) string {
 		if unix.Stat(filepath.Join(dir, e.Name()), &st) != nil {
 			continue
 		}
-		if st.Mode&unix.S_IFMT == unix.S_IFDIR { // what is in it concerns its own entry
+		if st.Mode&unix.S_IFMT == unix.S_IFDIR { // its contents are covered by its own fingerprint
 			fmt.Fprintf(&b, "%s %d\n", e.Name(), st.Ino)
 			continue
 		}
@@ -220,7 +228,8 @@ func look(dir string) string {
 	return b.String()
 }
 
-// RemoteDisk names the file system of a directory if other machines may change it, else it gives "".
+// RemoteDisk returns the file system type of a directory if other machines may modify it, or ""
+// otherwise.
 func RemoteDisk(dir string) string {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
@@ -243,7 +252,7 @@ func RemoteDisk(dir string) string {
 	return ""
 }
 
-// matters says whether an event may change what a module means; a new directory is watched as well.
+// matters reports whether an event may affect a module. It also starts watching a new directory.
 func (s *sources) matters(ev fsnotify.Event) bool {
 	if ev.Op == fsnotify.Chmod {
 		return false

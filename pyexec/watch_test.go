@@ -121,22 +121,22 @@ func TestWhatDoesNotMatter(t *testing.T) {
 		}
 	}
 	write(t, filepath.Join(dir, "m.py"), "1")
-	before := look(dir)
+	before := dirFingerprint(dir)
 	write(t, filepath.Join(dir, "notes.txt"), "1")
 	if err := os.Mkdir(filepath.Join(dir, "__pycache__"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if look(dir) != before {
+	if dirFingerprint(dir) != before {
 		t.Error("a text and a cache change what a directory looks like")
 	}
 	write(t, filepath.Join(dir, "m.py"), "2") // of the same size
-	if look(dir) == before {
+	if dirFingerprint(dir) == before {
 		t.Error("another text looks the same")
 	}
 }
 
-// A deployment switches a link to another release. New executions use that one. An execution that has begun stays on its own, also
-// with what its functions import when they run.
+// A deployment switches a link to another release. New executions use that one. An execution that
+// has begun stays on its own, also with what its functions import when they run.
 func TestReleases(t *testing.T) { eachWay(t, releases) }
 
 func releases(t *testing.T, way func(*Config)) {

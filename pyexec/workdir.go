@@ -11,27 +11,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSpareDirs is how many unused working directories are kept.
+// maxSpareDirs is the maximum number of unused working directories that are kept.
 const maxSpareDirs = 64
 
-// workDirs hands working directories out. Making and removing one costs more than most executions, so a directory is used again if it was never
-// touched. An execution changes into its own after it has imported its module: the import sees the node's directory, as in a fork server.
+// workDirs is a pool of working directories. Creating and removing a directory costs more than most
+// executions, so an untouched one is reused. An execution changes to its directory after importing
+// its module, so the import sees the node's directory, as in a fork server.
 type workDirs struct {
 	root string
-	area area // says which user owns them
+	area area // determines which user owns them
 
 	mu    sync.Mutex
 	spare []workDir
 }
 
-// workDir is a working directory and what it was when it was made.
+// workDir is a working directory with its state at creation.
 type workDir struct {
 	path string
 	made dirState
 }
 
-// dirState changes with everything that can be done to a directory: entries that come or go, mode, owner, attributes,
-// and with the directory itself.
+// dirState changes with any modification of a directory: added or removed entries, mode, owner,
+// attributes, or replacement of the directory itself.
 type dirState struct {
 	dev, ino   uint64
 	mode, uid  uint32
@@ -45,7 +46,7 @@ func (w *workDirs) take(name string) (workDir, error) {
 		if !ok {
 			break
 		}
-		// It was empty when it came back; what was done since has changed its state.
+		// It was empty when it was returned, and any later modification has changed its state.
 		if now, err := stateOf(d.path); err == nil && now == d.made {
 			return d, nil
 		}
@@ -62,8 +63,8 @@ func (w *workDirs) take(name string) (workDir, error) {
 	return d, nil
 }
 
-// give takes a directory back that nothing uses any more.
-func (w *workDirs) give(d workDir) {
+// put returns a directory that is no longer in use to the pool.
+func (w *workDirs) put(d workDir) {
 	if !d.clean() || !w.push(d) {
 		confine.RemoveTree(d.path)
 	}
@@ -91,7 +92,7 @@ func (w *workDirs) push(d workDir) bool {
 	return true
 }
 
-// drop removes the spare ones.
+// drop removes the spare directories.
 func (w *workDirs) drop() {
 	for {
 		d, ok := w.pop()
@@ -102,11 +103,12 @@ func (w *workDirs) drop() {
 	}
 }
 
-// kernelTick is for longer than the kernel's time of files ever stands still.
+// kernelTick is an upper bound on the granularity of the kernel's file timestamps.
 const kernelTick = 50 * time.Millisecond
 
-// cleanSince is clean for a directory that was empty at that time. It takes a third of the time if that was a while after the
-// directory was made, because whatever was done to it since has changed its times.
+// cleanSince is like clean, for a directory that was empty at the given time. It is three times as
+// fast if that time was well after the directory was created, because any later modification has
+// changed its timestamps.
 func (d workDir) cleanSince(then time.Time) bool {
 	if then.UnixNano()-d.made.ctim.Nano() < int64(kernelTick) {
 		return d.clean()
@@ -115,15 +117,16 @@ func (d workDir) cleanSince(then time.Time) bool {
 	return err == nil && now == d.made
 }
 
-// clean says whether nothing was ever done to the directory. The kernel's time may stand still for some milliseconds, so
-// an unchanged state alone does not say that it is empty.
+// clean reports whether the directory was never modified. File timestamps have a granularity of
+// some milliseconds, so an unchanged state alone does not prove that it is empty.
 func (d workDir) clean() bool {
 	now, err := stateOf(d.path)
-	return err == nil && now == d.made && confine.AsOwner(d.path, func() error { return empty(d.path) }) == nil
+	return err == nil && now == d.made && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
 }
 
-// empty says why a directory is not known to be empty. It takes three system calls; os.ReadDir takes ten.
-func empty(dir string) error {
+// checkEmpty returns an error unless a directory is known to be empty. It takes three system calls;
+// os.ReadDir takes ten.
+func checkEmpty(dir string) error {
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// A directory is used again only when nothing was done to it, so an execution never sees what another one has done.
+// A directory is used again only when nothing was done to it, so an execution never sees what
+// another one has done.
 func TestWorkingDirectories(t *testing.T) { eachWay(t, workingDirectories) }
 
 func workingDirectories(t *testing.T, way func(*Config)) {
@@ -64,7 +65,8 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 	}
 }
 
-// What a node that was killed has left is removed at the start, spare directories at the end (newEngine looks).
+// What a node that was killed has left is removed at the start, spare directories at the end
+// (newEngine looks).
 func TestWorkingDirectoriesOfACrash(t *testing.T) {
 	t.Parallel()
 	var left string
@@ -87,7 +89,7 @@ func TestWorkingDirectoryIsLookedAtAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.give(a)
+	w.put(a)
 	write(t, filepath.Join(a.path, "late"), "")
 	b, err := w.take("x2")
 	if err != nil || b.path == a.path {
@@ -102,7 +104,7 @@ func TestWorkingDirectoryIsLookedAtAgain(t *testing.T) {
 		many = append(many, d)
 	}
 	for _, d := range many {
-		w.give(d)
+		w.put(d)
 	}
 	if kept, _ := filepath.Glob(w.root + "/y*"); len(kept) != maxSpareDirs {
 		t.Errorf("%d are kept", len(kept))
@@ -113,7 +115,8 @@ func TestWorkingDirectoryIsLookedAtAgain(t *testing.T) {
 	}
 }
 
-// removed waits until a file is gone: what an execution leaves is removed after its end, and its end does not wait for that.
+// removed waits until a file is gone: what an execution leaves is removed after its end, and its
+// end does not wait for that.
 func removed(path string) bool {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if _, err := os.Lstat(path); err != nil {
@@ -123,7 +126,8 @@ func removed(path string) bool {
 	return false
 }
 
-// Temporary files are gone with their execution. Where they lie is short enough for sockets, however long the data directory is.
+// Temporary files are gone with their execution. Where they lie is short enough for sockets,
+// however long the data directory is.
 func TestTemporaryFiles(t *testing.T) { eachWay(t, temporaryFiles) }
 
 func temporaryFiles(t *testing.T, way func(*Config)) {

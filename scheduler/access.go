@@ -9,21 +9,25 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// The roles. Each is also the name of what it allows beyond the others, which is what a request needs.
+// The roles. Each is also the name of the permission that it adds to the others, which is what a
+// request requires.
 const (
-	// RoleRead: look at everything.
+	// RoleRead allows reading everything.
 	RoleRead = "read"
-	// RoleSubmit: also start, cancel and repeat runs, answer inputs, register workflows.
+	// RoleSubmit also allows starting, cancelling and rerunning runs, answering inputs, and
+	// registering workflows.
 	RoleSubmit = "submit"
-	// RoleWorker: also run what others submit, and send Python objects, which can run any code where they are read.
+	// RoleWorker also allows running what others submit, and sending Python objects, which can run
+	// arbitrary code where they are read.
 	RoleWorker = "worker"
-	// RoleOperate: also pause, rename and archive workspaces, and state that a machine is off.
+	// RoleOperate also allows pausing, renaming and archiving workspaces, and declaring that a
+	// machine is off.
 	RoleOperate = "operate"
-	// RoleAdmin: everything.
+	// RoleAdmin allows everything.
 	RoleAdmin = "admin"
 )
 
-// roles says what each role allows.
+// roles maps each role to its permissions.
 var roles = map[string][]string{
 	RoleRead:    {RoleRead},
 	RoleSubmit:  {RoleRead, RoleSubmit, RoleDesk},
@@ -32,42 +36,45 @@ var roles = map[string][]string{
 	RoleAdmin:   {RoleRead, RoleSubmit, RoleDesk, RoleWorker, RoleOperate, RoleAdmin},
 }
 
-// Everywhere is the pattern of all workspaces.
+// Everywhere is the pattern that matches all workspaces.
 const Everywhere = "*"
 
-// Principal is the client that makes a request, and what it may do.
+// Principal is the client that makes a request, with its permissions.
 type Principal struct {
-	// Token is the id of its token; empty for a principal that has none in the state.
+	// Token is the ID of its token. It is empty if the principal has no token in the state.
 	Token string `codec:"t,omitempty"`
-	// Issuer is the id of the OpenID provider that vouches for a person, and User the id of the person there (the claim sub); empty for other tokens.
+	// Issuer is the ID of the OpenID provider that authenticated a user, and User the user's ID
+	// there (the sub claim). Both are empty for other tokens.
 	Issuer string `codec:"i,omitempty"`
 	User   string `codec:"u,omitempty"`
-	// Until is when the token of an issuer expires by the clock of the node that has checked it, ms; 0 for other tokens. It stays there.
+	// Until is when an issuer's token expires, in milliseconds by the clock of the node that
+	// verified it, or 0 for other tokens. It does not leave that node.
 	Until int64 `codec:"-"`
-	// Signed says that the mesh recognises the token by its signature alone. It stays there, too.
+	// Signed means that the mesh verifies the token by its signature alone. It does not leave that
+	// node either.
 	Signed bool `codec:"-"`
-	// Visitor tells the browsers apart in which a link was opened; empty for other tokens.
+	// Visitor distinguishes the browsers in which a link was opened. It is empty for other tokens.
 	Visitor string `codec:"v,omitempty"`
-	// Name is for people: the name of the token, or for example "anonymous".
+	// Name is the display name: the name of the token or, for example, "anonymous".
 	Name string `codec:"n,omitempty"`
 	Role string `codec:"r"`
-	// Project that it is confined to, "" for none.
+	// Project is the project that it is confined to, or "" for none.
 	Project string `codec:"p,omitempty"`
 	// Workspaces are patterns: * for all, NAME for one, and PREFIX/* for those below a prefix.
 	Workspaces []string `codec:"w"`
 }
 
-// Unlimited gives a principal that may do everything.
+// Unlimited returns a principal that may do everything.
 func Unlimited(name string) Principal {
 	return Principal{Name: name, Role: RoleAdmin, Workspaces: []string{Everywhere}}
 }
 
-// Holder gives the principal that holds a token.
+// Holder returns the principal that holds a token.
 func Holder(t *state.Token) Principal {
 	return Principal{Token: t.ID, Issuer: t.Issuer, User: t.User, Name: t.Name, Role: t.Role, Project: t.Project, Workspaces: t.Workspaces}
 }
 
-// String names it in a sentence.
+// String returns a name for the principal, for use in a sentence.
 func (p Principal) String() string {
 	switch {
 	case p.Token == "" || p.User != "":
@@ -78,7 +85,8 @@ func (p Principal) String() string {
 	return fmt.Sprintf("the token %s (%s)", p.Token, p.Name)
 }
 
-// Label is what lists show of it: its name, or else the id of its token; "" for principals that need no token.
+// Label returns what listings show for the principal: its name, or else the ID of its token. It is
+// "" for principals that need no token.
 func (p Principal) Label() string {
 	if p.Token == "" && p.User == "" {
 		return ""
@@ -86,47 +94,52 @@ func (p Principal) Label() string {
 	return cmp.Or(p.Name, p.Token)
 }
 
-// ofUser begins the Creator of people for whom an issuer vouches.
-const ofUser = "user:"
+// userCreatorPrefix is the prefix of the Creator of users authenticated by an issuer.
+const userCreatorPrefix = "user:"
 
-// Creator is what rows keep of their maker: the id of a token, or the user; "" for principals that need no token.
+// Creator returns what rows store about their creator: the ID of a token, or the user. It is "" for
+// principals that need no token.
 func (p Principal) Creator() string {
 	if p.User != "" {
-		return ofUser + p.User
+		return userCreatorPrefix + p.User
 	}
 	return p.Token
 }
 
-// UserOf gives the user of a Creator, if it is one.
-func UserOf(creator string) (user string, ok bool) { return strings.CutPrefix(creator, ofUser) }
+// UserOf returns the user named by a Creator, if it names one.
+func UserOf(creator string) (user string, ok bool) {
+	return strings.CutPrefix(creator, userCreatorPrefix)
+}
 
-// Allows tells whether its role allows what a request needs.
+// Allows reports whether the principal's role has the permission need.
 func (p Principal) Allows(need string) bool { return slices.Contains(allowed(p.Role), need) }
 
-// Sees tells whether it is for a workspace of a project.
+// Sees reports whether the principal has access to a workspace of a project.
 func (p Principal) Sees(project, workspace string) bool {
 	return p.in(project) && slices.ContainsFunc(p.Workspaces, func(pattern string) bool { return covers(pattern, workspace) })
 }
 
-// SeesAll tells whether it is for all workspaces of a project; "" stands for all projects.
+// SeesAll reports whether the principal has access to all workspaces of a project; "" stands for
+// all projects.
 func (p Principal) SeesAll(project string) bool {
 	return p.in(project) && slices.Contains(p.Workspaces, Everywhere)
 }
 
 func (p Principal) in(project string) bool { return p.Project == "" || p.Project == project }
 
-// covers tells whether a pattern matches a name, or all that another pattern matches. It compares whole segments.
+// covers reports whether a pattern matches a name, or everything that another pattern matches. It
+// compares whole segments.
 func covers(pattern, name string) bool {
 	below, ok := strings.CutSuffix(pattern, "*")
 	return pattern == name || pattern == Everywhere || ok && strings.HasPrefix(name, below)
 }
 
-// validPattern tells whether a text is one of the patterns that a Principal may have.
+// validPattern reports whether pattern is a valid workspace pattern for a Principal.
 func validPattern(pattern string) bool {
 	return pattern == Everywhere || ValidWorkspace(strings.TrimSuffix(pattern, "/*"))
 }
 
-// Lacks refuses a request for whose kind the role of the principal is too small.
+// Lacks returns an error if the principal's role lacks the permission need.
 func (p Principal) Lacks(need string) error {
 	if p.Allows(need) {
 		return nil
@@ -144,7 +157,8 @@ func (p Principal) Lacks(need string) error {
 	return e
 }
 
-// Outside refuses what lies outside the workspaces of the principal; where says what that is.
+// Outside returns the error for a request outside the principal's workspaces. where describes what
+// was requested.
 func (p Principal) Outside(where string) error {
 	only := strings.Join(p.Workspaces, ", ")
 	if p.Project != "" {
@@ -155,7 +169,7 @@ func (p Principal) Outside(where string) error {
 	return e
 }
 
-// Enters refuses a workspace that the principal is not for.
+// Enters returns an error if the principal has no access to the workspace.
 func (p Principal) Enters(w *state.Workspace) error {
 	if p.Sees(w.Project, w.Name) {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// namedStream finds the streams in a value, as the Python package writes them.
+// namedStream matches the streams in a value, as the Python package encodes them.
 var namedStream = regexp.MustCompile(`("type": ?"stream", ?"id": ?")([^"]+)"`)
 
 func streamsIn(values []state.Value) (ids []string) {
@@ -21,8 +21,8 @@ func streamsIn(values []state.Value) (ids []string) {
 	return ids
 }
 
-// byWriters gives arguments in which streams are named by the call that writes them. So the call of a reader has the same key after a lost
-// stream was written again.
+// byWriters returns arguments with each stream identified by the call that writes it. A reader's
+// call therefore keeps its key after a lost stream has been rewritten.
 func (d *decision) byWriters(parent *state.Execution, arguments []state.Value) []state.Value {
 	if len(streamsIn(arguments)) == 0 {
 		return arguments
@@ -49,7 +49,8 @@ func (d *decision) byWriters(parent *state.Execution, arguments []state.Value) [
 	return arguments
 }
 
-// callOf is the memo key of the call that has made a step, "" without one. The root of a called workflow has that of its caller's step.
+// callOf returns the memo key of the call that created a step, or "" if it has none. The root of a
+// called workflow has the key of its caller's step.
 func (d *decision) callOf(id state.StepID) string {
 	step, run := d.Step(id), d.Run(id.Run)
 	if step == nil || run == nil || step.MemoKey != "" || step.Parent != "" || run.Parent == "" {
@@ -59,15 +60,17 @@ func (d *decision) callOf(id state.StepID) string {
 	return cmp.Or(d.Step(caller.StepID()), &state.Step{}).MemoKey
 }
 
-// reads tells whether the step of an execution was given the same streams as a call.
-func (d *decision) reads(e *state.Execution, arguments []state.Value) bool {
+// readsSameStreams reports whether the step of an execution was given the same streams as a call.
+func (d *decision) readsSameStreams(e *state.Execution, arguments []state.Value) bool {
 	ids := streamsIn(arguments)
 	return len(ids) == 0 || slices.Equal(ids, streamsIn(d.Step(e.ID().StepID()).Arguments))
 }
 
-// spent tells whether a call that e has answered, in the end by last, has to be made again: it gave a stream that has ended too early, and
-// not all readers were content with that. While its caller only resumes, the readers may still be at work, so nothing is spent.
-func (d *decision) spent(e, last, by *state.Execution) bool {
+// mustRewriteStream reports whether a call that was answered by e, and finally by last, must be
+// made again, because it returned a stream that ended prematurely and not all readers succeeded
+// with that. While its caller is only resuming, the readers may still be running, so it returns
+// false.
+func (d *decision) mustRewriteStream(e, last, by *state.Execution) bool {
 	r := last.Result
 	if r == nil {
 		return false
@@ -84,11 +87,11 @@ func (d *decision) spent(e, last, by *state.Execution) bool {
 		return false
 	}
 	caller, _ := state.ParseExecutionID(d.Step(e.ID().StepID()).Parent)
-	return caller.Attempt < d.begunBy(by).Attempt && (lost || d.unread(e, broken))
+	return caller.Attempt < d.resumedFrom(by).Attempt && (lost || d.unread(e, broken))
 }
 
-// unread tells whether a reader of the streams has not come to a value, or there is none. Readers are looked for among the steps that were
-// called soon after e.
+// unread reports whether some reader of the streams has not returned a value, or there is no
+// reader. It searches for readers among the steps that were called soon after e.
 func (d *decision) unread(e *state.Execution, streams []string) bool {
 	read := false
 	for n := e.Step + 1; n <= e.Step+maxCandidates; n++ {
@@ -108,8 +111,9 @@ func (d *decision) unread(e *state.Execution, streams []string) bool {
 	return !read
 }
 
-// inherit gives a new step of a durable run the checkpoints of the one that has failed after the same call of the same caller.
-func (d *decision) inherit(s *state.Step, workspace string) {
+// inheritCheckpoints copies to a new step of a durable run the checkpoints of the step that failed
+// for the same call by the same caller.
+func (d *decision) inheritCheckpoints(s *state.Step, workspace string) {
 	var newest *state.Execution
 	for w := range d.Lineage(workspace) {
 		for e := range d.Failed(s.Run, w.ID, s.MemoKey) {

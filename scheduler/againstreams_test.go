@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// streamed makes a task of a durable run that hands out a stream, and gives the task and the value with the stream.
+// streamed makes a task of a durable run that hands out a stream, and gives the task and the value
+// with the stream.
 func (r *rig) streamed(root string) (task, value string) {
 	r.Helper()
 	task = r.called(root, 1, "1", 0)
@@ -16,7 +17,8 @@ func (r *rig) streamed(root string) (task, value string) {
 	return task, value
 }
 
-// A run that is run again has a lost stream written again if a reader needs it, and the reader goes on at its checkpoints.
+// A run that is run again has a lost stream written again if a reader needs it, and the reader goes
+// on at its checkpoints.
 func TestLostStreamsAreWrittenAgain(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -12,71 +12,77 @@ import (
 )
 
 const (
-	// gatherEvents is how long an alert waits for more events after the first, so that 500 failures make one message, milliseconds.
-	gatherEvents = 10_000
-	// betweenNotices is the least time from one notice of a rule to the next while its address cannot be reached, milliseconds.
-	betweenNotices = 10 * 60_000
-	// faultLasts is how long something must be wrong with a machine or its network before alerts tell of it, milliseconds.
-	faultLasts = 5 * 60_000
-	// maxTold bounds the conditions of each kind that a rule remembers.
-	maxTold = 1000
-	// manyEnded is how many ended runs are looked at again and again before the rule notes that it has seen them.
-	manyEnded = 1000
+	// alertBatchWindow is how long, in milliseconds, an alert waits for more events after the
+	// first, so that 500 failures produce one message.
+	alertBatchWindow = 10_000
+	// unreachableAlertInterval is the minimum time, in milliseconds, between notifications of a
+	// rule while its destination is unreachable.
+	unreachableAlertInterval = 10 * 60_000
+	// minFaultDuration is how long, in milliseconds, a fault of a machine or its network must last
+	// before alerts report it.
+	minFaultDuration = 5 * 60_000
+	// maxReportedConditions limits the conditions of each kind that a rule tracks.
+	maxReportedConditions = 1000
+	// maxRescannedRuns is how many finished runs are rescanned on each evaluation before the rule
+	// records that it has seen them.
+	maxRescannedRuns = 1000
 )
 
-// LookForAlerts makes notices of what the alerts have to tell. The leader asks it every few seconds; it writes nothing if there is
-// nothing new.
-type LookForAlerts struct {
-	// FullDisks are the names of the nodes whose disks are full, which the state does not say.
+// EvaluateAlerts creates notifications for the alerts that have something to report. The leader
+// requests it every few seconds. It writes nothing if there is nothing new.
+type EvaluateAlerts struct {
+	// FullDisks are the names of the nodes whose disks are full, which the state does not record.
 	FullDisks []string
-	// Faults are what nodes see of wrong machines and networks.
+	// Faults are the machine and network problems that nodes have observed.
 	Faults []NodeFault `codec:",omitempty"`
 }
 
-// NodeFault is something wrong with a node while the mesh still works. Text is a sentence with the remedy.
+// NodeFault is a problem with a node while the mesh still works. Text is a sentence that includes
+// the remedy.
 type NodeFault struct {
 	Kind, Node, Name, Text string
 	Since                  int64
 }
 
-func (r *LookForAlerts) decide(d *decision) (Answer, error) {
+func (r *EvaluateAlerts) decide(d *decision) (Answer, error) {
 	for _, a := range slices.Collect(d.Alerts()) {
-		if err := d.lookFor(a, r, false); err != nil {
+		if err := d.evaluateAlert(a, r, false); err != nil {
 			return Answer{}, err
 		}
 	}
-	return Answer{}, d.lookAtDesk()
+	return Answer{}, d.createDeskMails()
 }
 
-// lookFor makes a notice if a rule has something to tell. With ending, runs are about to leave the tables, so that nothing can wait for more
-// events.
-func (d *decision) lookFor(old *state.Alert, seen *LookForAlerts, ending bool) error {
-	w := &watcher{decision: d, Alert: *old, told: map[string]bool{}, many: map[string]int{}, seen: seen}
+// evaluateAlert creates a notification if a rule has something to report. If ending is set, runs
+// are about to leave the tables, so it cannot wait for more events.
+func (d *decision) evaluateAlert(old *state.Alert, seen *EvaluateAlerts, ending bool) error {
+	w := &alertEvaluator{decision: d, Alert: *old, reported: map[string]bool{}, reportedByKind: map[string]int{}, seen: seen}
 	for _, condition := range old.Told {
 		w.begins(condition)
 	}
-	w.look(!ending)
+	w.collectEvents(!ending)
 	if w.wants(AlertAlive) && !ending {
-		w.live(old)
+		w.addHeartbeat(old)
 	}
-	if len(w.events) > 0 && !ending && (!w.urgent && d.now-w.first() < gatherEvents || d.toldLately(old)) {
-		return nil // the same events are found again
+	if len(w.events) > 0 && !ending && (!w.urgent && d.now-w.first() < alertBatchWindow || d.notifiedRecently(old)) {
+		return nil // the next evaluation finds the same events
 	}
-	w.Told = slices.Sorted(maps.Keys(w.told))
-	if w.Seen = d.now; len(w.events) == 0 && w.ended < manyEnded && slices.Equal(w.Told, old.Told) {
+	w.Told = slices.Sorted(maps.Keys(w.reported))
+	if w.Seen = d.now; len(w.events) == 0 && w.ended < maxRescannedRuns && slices.Equal(w.Told, old.Told) {
 		return nil // nothing is written
 	}
 	d.Put(&w.Alert)
 	if len(w.events) == 0 {
 		return nil
 	}
-	_, err := d.notice(&w.Alert, w.events)
+	_, err := d.putNotification(&w.Alert, w.events)
 	return err
 }
 
-// live tells that the mesh works, unless it has done so lately, or the last sign is still on its way.
-func (w *watcher) live(old *state.Alert) {
-	for n := range w.Notices() {
+// addHeartbeat adds an event saying that the mesh works, unless one was sent recently or the last
+// one is still being delivered.
+func (w *alertEvaluator) addHeartbeat(old *state.Alert) {
+	for n := range w.Notifications() {
 		if n.Workspace == old.Workspace && n.Alert == old.Name {
 			return
 		}
@@ -86,71 +92,73 @@ func (w *watcher) live(old *state.Alert) {
 	}
 }
 
-// toldLately tells whether a rule has to wait before its next notice, so that trouble which grows makes a few messages and not one at each look.
-func (d *decision) toldLately(a *state.Alert) bool {
-	last, pause := a.SentAt, int64(gatherEvents)
-	for n := range d.Notices() {
+// notifiedRecently reports whether a rule must wait before its next notification, so that a growing
+// problem produces a few messages rather than one per evaluation.
+func (d *decision) notifiedRecently(a *state.Alert) bool {
+	last, pause := a.SentAt, int64(alertBatchWindow)
+	for n := range d.Notifications() {
 		if n.Workspace == a.Workspace && n.Alert == a.Name {
 			last = max(last, n.CreatedAt)
 		}
 	}
-	if a.Trouble != "" {
-		pause = betweenNotices
+	if a.LastError != "" {
+		pause = unreachableAlertInterval
 	}
 	return d.now-last < pause
 }
 
-// watcher finds what one rule has to tell.
-type watcher struct {
+// alertEvaluator finds the events that one rule has to report.
+type alertEvaluator struct {
 	*decision
 	state.Alert
-	told   map[string]bool
-	many   map[string]int // of told, by the first word
-	seen   *LookForAlerts
-	events []AlertEvent
-	urgent bool // something has lasted for long already
-	ended  int  // runs that were looked at
+	reported       map[string]bool
+	reportedByKind map[string]int // counts of reported, by first word
+	seen           *EvaluateAlerts
+	events         []AlertEvent
+	urgent         bool // a condition has already lasted long
+	ended          int  // number of finished runs scanned
 }
 
-// begins notes that a condition holds. It is false if that is known already, or if the rule remembers too many of the kind.
-func (w *watcher) begins(condition string) bool {
+// begins records that a condition holds. It returns false if that is already recorded, or if the
+// rule tracks too many conditions of the kind.
+func (w *alertEvaluator) begins(condition string) bool {
 	kind, _, _ := strings.Cut(condition, " ")
-	if w.told[condition] || w.many[kind] >= maxTold {
+	if w.reported[condition] || w.reportedByKind[kind] >= maxReportedConditions {
 		return false
 	}
-	w.told[condition] = true
-	w.many[kind]++
+	w.reported[condition] = true
+	w.reportedByKind[kind]++
 	return true
 }
 
-// ends notes that a condition holds no more. It is false if the rule did not know of it.
-func (w *watcher) ends(condition string) bool {
-	if !w.told[condition] {
+// ends records that a condition no longer holds. It returns false if the rule was not tracking it.
+func (w *alertEvaluator) ends(condition string) bool {
+	if !w.reported[condition] {
 		return false
 	}
 	kind, _, _ := strings.Cut(condition, " ")
-	delete(w.told, condition)
-	w.many[kind]--
+	delete(w.reported, condition)
+	w.reportedByKind[kind]--
 	return true
 }
 
-func (w *watcher) first() int64 {
+func (w *alertEvaluator) first() int64 {
 	return slices.MinFunc(w.events, func(a, b AlertEvent) int { return cmp.Compare(a.At, b.At) }).At
 }
 
-func (w *watcher) wants(kind string) bool { return slices.Contains(w.On, kind) }
+func (w *alertEvaluator) wants(kind string) bool { return slices.Contains(w.On, kind) }
 
-// covers tells whether the rule is about a workflow of a workspace.
-func (w *watcher) covers(workspace, module, target string) bool {
+// covers reports whether the rule applies to a workflow of a workspace.
+func (w *alertEvaluator) covers(workspace, module, target string) bool {
 	return (w.Workspace == "" || w.Workspace == workspace) && (w.Workflow == "" || w.Workflow == module+"/"+target)
 }
 
-func (w *watcher) look(conditions bool) {
+func (w *alertEvaluator) collectEvents(conditions bool) {
 	if w.wants(AlertFailed) || w.wants(AlertRecovered) {
-		w.lookAtEnded()
+		w.scanEndedRuns()
 	}
 	if w.wants(AlertMissed) {
-		w.lookAtSchedules()
+		w.scanSchedules()
 		w.refusedDeliveries()
 	}
 	if !conditions {
@@ -162,21 +170,21 @@ func (w *watcher) look(conditions bool) {
 		kind string
 		find func(since int64, found map[string]AlertEvent)
 	}{
-		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.troubledTriggers}, {AlertMissed, w.overdueTriggers},
+		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
 		{AlertQuestion, w.questions}, {AlertNode, w.silentNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
 	} {
 		if w.wants(find.kind) {
 			find.find(w.now-cmp.Or(w.After, AlertKinds[find.kind]), now)
 		}
 	}
-	for condition := range w.told {
+	for condition := range w.reported {
 		_, holds := now[condition]
 		if strings.HasPrefix(condition, failing) {
-			holds = !w.forgetsSchedule(condition)
+			holds = !w.isOfDeletedSchedule(condition)
 		}
 		if !holds {
 			w.ends(condition)
-			w.isBack(condition)
+			w.reportNodeBack(condition)
 		}
 	}
 	for _, condition := range slices.Sorted(maps.Keys(now)) {
@@ -187,17 +195,19 @@ func (w *watcher) look(conditions bool) {
 	}
 }
 
-// failing begins the condition that the last run of a schedule has failed, or of those that no schedule has started. The workspace, the workflow and
-// the name of the schedule follow. Many schedules may run the same workflow: all jobs of a crontab do.
+// failing is the prefix of the condition that the last run of a schedule has failed, or the last of
+// the runs that no schedule started. It is followed by the workspace, the workflow and the name of
+// the schedule. Many schedules may run the same workflow, as all jobs of a crontab do.
 const failing = "failing "
 
 func failingWorkflow(e *state.Execution) string {
 	return failing + e.Workspace + " " + e.Module + "/" + e.Target
 }
 
-// endsOfEarlierBuild ends the condition of a build that did not note the schedule. It tells whether the next success of the workflow is a recovery:
-// with several schedules, another one may still fail.
-func (w *watcher) endsOfEarlierBuild(e *state.Execution) bool {
+// endsOfEarlierBuild ends a condition written by a build that did not record the schedule. It
+// reports whether the workflow's next success is a recovery: with several schedules, another one
+// may still be failing.
+func (w *alertEvaluator) endsOfEarlierBuild(e *state.Execution) bool {
 	if !w.ends(failingWorkflow(e)) {
 		return false
 	}
@@ -210,20 +220,23 @@ func (w *watcher) endsOfEarlierBuild(e *state.Execution) bool {
 	return schedules <= 1
 }
 
-// failsElsewhere tells whether a run belongs to a backfill of which other values have failed, or are being run again. Its success says nothing about them.
-func (w *watcher) failsElsewhere(e *state.Execution, schedule string) bool {
+// failsElsewhere reports whether a run belongs to a backfill in which other values have failed or
+// are being rerun. The run's success says nothing about them.
+func (w *alertEvaluator) failsElsewhere(e *state.Execution, schedule string) bool {
 	s := w.Schedule(e.Workspace, schedule)
 	return s != nil && s.Plan.Each != nil && (len(s.Failed)+len(s.Waiting) > 0 || slices.ContainsFunc(s.Runs, func(run string) bool { return run != e.Run }))
 }
 
-// forgetsSchedule tells whether a condition is about a schedule that was deleted, which cannot recover.
-func (w *watcher) forgetsSchedule(condition string) bool {
+// isOfDeletedSchedule reports whether a condition concerns a deleted schedule, which cannot
+// recover.
+func (w *alertEvaluator) isOfDeletedSchedule(condition string) bool {
 	parts := strings.SplitN(condition, " ", 4)
 	return len(parts) == 4 && parts[3] != "" && w.Schedule(parts[1], parts[3]) == nil
 }
 
-// lookAtEnded looks at the runs that have ended since the last time. Runs that end in this millisecond may follow, so they wait.
-func (w *watcher) lookAtEnded() {
+// scanEndedRuns scans the runs that have ended since the last evaluation. Runs that ended in the
+// current millisecond are left for the next one, because more may follow.
+func (w *alertEvaluator) scanEndedRuns() {
 	for e := range w.EndedRootsSince(w.Seen) {
 		if e.CompletedAt >= w.now {
 			return
@@ -253,8 +266,9 @@ func (w *watcher) lookAtEnded() {
 	}
 }
 
-// lookAtSchedules looks at the due times that were decided since the last time, in the way of lookAtEnded.
-func (w *watcher) lookAtSchedules() {
+// scanSchedules scans the due times that were decided since the last evaluation, like
+// scanEndedRuns.
+func (w *alertEvaluator) scanSchedules() {
 	for s := range w.AllSchedules() {
 		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
@@ -272,20 +286,21 @@ func (w *watcher) lookAtSchedules() {
 	}
 }
 
-// pausedSchedules finds the schedules that the scheduler has paused, because their runs cannot be started, and those that their calendar blocks.
-func (w *watcher) pausedSchedules(_ int64, found map[string]AlertEvent) {
+// pausedSchedules finds the schedules that the scheduler has paused because their runs cannot be
+// started, and those that their calendar blocks.
+func (w *alertEvaluator) pausedSchedules(_ int64, found map[string]AlertEvent) {
 	for s := range w.AllSchedules() {
 		if s.Reason != "" && !s.Removed && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.nameOf(s.Workspace),
-				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: line("schedule " + s.Name + " is paused: " + s.Reason)}
+				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
 		} else if why := Blocked(&w.View, s); why != "" && s.Active() && !w.archived(s.Workspace) && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.nameOf(s.Workspace),
-				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: line("schedule " + s.Name + " cannot start: " + why)}
+				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " cannot start: " + why)}
 		}
 	}
 }
 
-func (w *watcher) event(kind string, e *state.Execution) AlertEvent {
+func (w *alertEvaluator) event(kind string, e *state.Execution) AlertEvent {
 	event := AlertEvent{Kind: kind, At: e.CompletedAt, Workspace: w.nameOf(e.Workspace), Workflow: e.Module + "/" + e.Target, Run: e.Run}
 	if run := w.Run(e.Run); run != nil {
 		event.Schedule = run.Schedule
@@ -293,14 +308,14 @@ func (w *watcher) event(kind string, e *state.Execution) AlertEvent {
 	return event
 }
 
-func (w *watcher) nameOf(workspace string) string {
+func (w *alertEvaluator) nameOf(workspace string) string {
 	if found := w.decision.Workspace(workspace); found != nil {
 		return found.Name
 	}
 	return ""
 }
 
-// describe says in a line why a run has failed.
+// describe returns a one-line reason why a run failed.
 func describe(r *state.Result) string {
 	text := r.Reason
 	if r.Error != nil {
@@ -309,11 +324,11 @@ func describe(r *state.Result) string {
 	if text == "" {
 		text = r.Type.String()
 	}
-	return line(text)
+	return truncateLine(text)
 }
 
-// line gives the first line of a text, at most 300 characters.
-func line(text string) string {
+// truncateLine returns the first line of text, truncated to 300 characters.
+func truncateLine(text string) string {
 	text, _, _ = strings.Cut(strings.TrimSpace(text), "\n")
 	if runes := []rune(text); len(runes) > 300 {
 		text = string(runes[:299]) + "…"
@@ -322,11 +337,11 @@ func line(text string) string {
 }
 
 // openRoots finds the runs that have not started or not finished in time.
-func (w *watcher) openRoots(found map[string]AlertEvent) {
+func (w *alertEvaluator) openRoots(found map[string]AlertEvent) {
 	if !w.wants(AlertNotStarted) && !w.wants(AlertNotFinished) {
 		return
 	}
-	known := map[state.Class]patience{}
+	known := map[state.Class]runAlertTimeouts{}
 	for e := range w.Open() {
 		if e.Step != 1 || !w.covers(e.Workspace, e.Module, e.Target) {
 			continue
@@ -334,10 +349,10 @@ func (w *watcher) openRoots(found map[string]AlertEvent) {
 		of := e.Class().Untagged()
 		limits, ok := known[of]
 		if !ok {
-			limits = w.patience(e)
+			limits = w.timeoutsFor(e)
 			known[of] = limits
 		}
-		if limits == (patience{}) {
+		if limits == (runAlertTimeouts{}) {
 			continue // so a backlog of runs without a time limit costs next to nothing
 		}
 		run := w.Run(e.Run)
@@ -348,7 +363,7 @@ func (w *watcher) openRoots(found map[string]AlertEvent) {
 		if first := w.Execution(state.ExecutionID{Run: e.Run, Step: 1, Attempt: 1}); first != nil {
 			began = max(began, first.ExecuteAfter)
 		}
-		tell := func(kind string, after int64) {
+		report := func(kind string, after int64) {
 			if after > 0 && began+after <= w.now {
 				event := w.event(kind, e)
 				event.At = began
@@ -356,19 +371,20 @@ func (w *watcher) openRoots(found map[string]AlertEvent) {
 			}
 		}
 		if e.Attempt == 1 && e.Timely() {
-			tell(AlertNotStarted, limits.start)
+			report(AlertNotStarted, limits.start)
 		}
-		tell(AlertNotFinished, limits.finish)
+		report(AlertNotFinished, limits.finish)
 	}
 }
 
-// patience is how long a run may take to start and to finish before a rule tells of it, milliseconds. 0 = it never does.
-type patience struct{ start, finish int64 }
+// runAlertTimeouts is how long a run may take to start and to finish before a rule reports it, in
+// milliseconds; 0 = never reported.
+type runAlertTimeouts struct{ start, finish int64 }
 
-func (w *watcher) patience(e *state.Execution) patience {
-	p := patience{w.After, w.After}
+func (w *alertEvaluator) timeoutsFor(e *state.Execution) runAlertTimeouts {
+	p := runAlertTimeouts{w.After, w.After}
 	if f := w.decision.Workflow(e.Workspace, e.Module, e.Target); f != nil && f.Watch != nil && w.After == 0 {
-		p = patience{f.Watch.LateAfter, f.Watch.Deadline}
+		p = runAlertTimeouts{f.Watch.LateAfter, f.Watch.Deadline}
 	}
 	if !w.wants(AlertNotStarted) {
 		p.start = 0
@@ -379,45 +395,47 @@ func (w *watcher) patience(e *state.Execution) patience {
 	return p
 }
 
-func (w *watcher) questions(since int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) questions(since int64, found map[string]AlertEvent) {
 	for in := range w.AllOpenInputs() {
 		run := w.Run(in.Run)
 		if in.CreatedAt > since || run == nil || !w.covers(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
 			continue
 		}
 		found[AlertQuestion+" "+in.ID().String()] = AlertEvent{Kind: AlertQuestion, At: in.CreatedAt, Workspace: w.nameOf(in.Workspace),
-			Workflow: run.Module + "/" + run.Target, Schedule: run.Schedule, Run: in.Run, Text: line(cmp.Or(in.Title, in.Template))}
+			Workflow: run.Module + "/" + run.Target, Schedule: run.Schedule, Run: in.Run, Text: truncateLine(cmp.Or(in.Title, in.Template))}
 	}
 }
 
-// patienceForNodes is how long a run of a schedule waits for a node with what it needs before alerts tell of it, milliseconds: one may just start.
-const patienceForNodes = 5 * 60_000
+// strandedGracePeriod is how long, in milliseconds, a scheduled run may wait for a suitable node
+// before alerts report it, since one may be starting.
+const strandedGracePeriod = 5 * 60_000
 
-// strandedSchedules finds those whose latest run waits for something that no node has.
-func (w *watcher) strandedSchedules(since int64, found map[string]AlertEvent) {
+// strandedSchedules finds the schedules whose latest run is waiting for something that no node has.
+func (w *alertEvaluator) strandedSchedules(since int64, found map[string]AlertEvent) {
 	why := NewWhy(&w.View)
 	for s := range w.AllSchedules() {
 		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
 		waits, _ := why.StrandedRun(s)
-		if waits == nil || waitsSince(waits) > min(since, w.now-patienceForNodes) {
+		if waits == nil || waitsSince(waits) > min(since, w.now-strandedGracePeriod) {
 			continue
 		}
 		reason := unmet(&w.View, waits.Class())
 		if reason == "" {
-			continue // nodes that serve it are missing altogether: they are probably restarted
+			continue // no node serves it at all: they are probably restarting
 		}
 		event := w.event(AlertMissed, waits)
 		event.At, event.Workflow, event.Schedule = waitsSince(waits), s.Plan.Module+"/"+s.Plan.Target, s.Name
-		event.Text = line("the run of schedule " + s.Name + " waits: " + reason)
+		event.Text = truncateLine("the run of schedule " + s.Name + " waits: " + reason)
 		found["stranded "+s.Workspace+" "+s.Name+" "+event.Run] = event
 	}
 }
 
-func (w *watcher) silentNodes(since int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) silentNodes(since int64, found map[string]AlertEvent) {
 	for m := range w.Members() {
-		// When the leader notes that a node is away, it has been silent for a minute already.
+		// By the time the leader records that a node is away, it has already been silent for a
+		// minute.
 		if silent := m.AwaySince - AwayAfter; !m.Removed && m.AwaySince > 0 && silent <= since {
 			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silent, Node: m.Name,
 				Text: "no node hears from it: start it again, or check its network"}
@@ -425,26 +443,28 @@ func (w *watcher) silentNodes(since int64, found map[string]AlertEvent) {
 	}
 }
 
-// isBack tells that a node of which the rule has told is heard again. Full disks and faults have no such event: the leader knows them from the nodes, and
-// may just not have heard of them yet. An older node, which may be the next leader, has no words for the event.
-func (w *watcher) isBack(condition string) {
+// reportNodeBack adds an event if a node that the rule reported as silent is reachable again. Full
+// disks and faults have no such event, because the leader gets them from the nodes and may just not
+// have received them yet. An older node, which may be the next leader, has no message for the
+// event.
+func (w *alertEvaluator) reportNodeBack(condition string) {
 	id, silent := strings.CutPrefix(condition, AlertNode+" ")
-	if m := w.Member(id); silent && m != nil && !m.Removed && m.AwaySince == 0 && len(behind(&w.View, backAlerts.Schema)) == 0 {
+	if m := w.Member(id); silent && m != nil && !m.Removed && m.AwaySince == 0 && len(outdatedNodes(&w.View, backAlerts.Schema)) == 0 {
 		w.urgent = true
 		w.events = append(w.events, AlertEvent{Kind: AlertBack, At: w.now, Node: m.Name})
 	}
 }
 
-// faults finds what lasts: most faults end by themselves.
-func (w *watcher) faults(since int64, found map[string]AlertEvent) {
+// faults finds the faults that persist. Most faults clear by themselves.
+func (w *alertEvaluator) faults(since int64, found map[string]AlertEvent) {
 	for _, f := range w.seen.Faults {
-		if f.Since <= min(since, w.now-faultLasts) {
+		if f.Since <= min(since, w.now-minFaultDuration) {
 			found["fault "+f.Kind+" "+f.Node] = AlertEvent{Kind: AlertFault, At: f.Since, Node: f.Name, Text: f.Text}
 		}
 	}
 }
 
-func (w *watcher) fullDisks(_ int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) fullDisks(_ int64, found map[string]AlertEvent) {
 	for _, name := range w.seen.FullDisks {
 		found[AlertDisk+" "+name] = AlertEvent{Kind: AlertDisk, At: w.now, Node: name}
 	}

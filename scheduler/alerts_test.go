@@ -30,10 +30,10 @@ func failure(execution, message string) *ReportResult {
 func (r *rig) told(after int64, full ...string) (out []string) {
 	r.Helper()
 	r.now += after
-	r.ok(&LookForAlerts{FullDisks: full})
+	r.ok(&EvaluateAlerts{FullDisks: full})
 	var ids []string
-	for n := range r.store.View().Notices() {
-		var content NoticeContent
+	for n := range r.store.View().Notifications() {
+		var content NotificationContent
 		if err := json.Unmarshal(n.Content, &content); err != nil || content.ID != n.ID {
 			r.Fatalf("notice %s says %s", n.ID, n.Content)
 		}
@@ -44,7 +44,7 @@ func (r *rig) told(after int64, full ...string) (out []string) {
 		out, ids = append(out, text), append(ids, n.ID)
 	}
 	for _, id := range ids {
-		r.ok(&SettleNotice{ID: id})
+		r.ok(&SettleNotification{ID: id})
 	}
 	return out
 }
@@ -63,16 +63,16 @@ func TestFailuresAreToldTogetherAndOnce(t *testing.T) {
 		r.ok(failure(r.ok(submitRun(w, r.now)).ExecutionID, "no\nstore"))
 	}
 	r.wantTold(r.told(1000))
-	got := r.told(gatherEvents)
+	got := r.told(alertBatchWindow)
 	if len(got) != 1 || !strings.HasPrefix(got[0], "30 failed m/flow ValueError: no failed m/flow") || strings.Count(got[0], "failed") != maxEvents {
 		t.Errorf("told %q", got)
 	}
-	r.wantTold(r.told(gatherEvents))
+	r.wantTold(r.told(alertBatchWindow))
 	for range 2 {
 		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 	}
-	r.wantTold(r.told(gatherEvents), "1 recovered m/flow")
-	r.wantTold(r.told(gatherEvents))
+	r.wantTold(r.told(alertBatchWindow), "1 recovered m/flow")
+	r.wantTold(r.told(alertBatchWindow))
 }
 
 // write puts a row into the store that no request would write.
@@ -87,7 +87,8 @@ func (r *rig) write(row state.Row) {
 	}
 }
 
-// All jobs of a crontab are schedules of one workflow. The success of one must not hide that another still fails.
+// All jobs of a crontab are schedules of one workflow. The success of one must not hide that
+// another still fails.
 func TestSchedulesRecoverOneByOne(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertRecovered, AlertNotFinished}, After: 60_000})
@@ -106,21 +107,21 @@ func TestSchedulesRecoverOneByOne(t *testing.T) {
 	fails := func(schedule string) { t.Helper(); r.ok(failure(start(schedule), "no")) }
 	succeeds := func(schedule string) { t.Helper(); r.ok(valueOf("S1", start(schedule), "1")) }
 	fails("backup")
-	r.wantTold(r.told(gatherEvents+1), "1 failed m/flow backup ValueError: no")
+	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow backup ValueError: no")
 	succeeds("hello")
 	succeeds("")
-	r.wantTold(r.told(gatherEvents + 1))
+	r.wantTold(r.told(alertBatchWindow + 1))
 	fails("")
 	succeeds("hello")
-	r.wantTold(r.told(gatherEvents+1), "1 failed m/flow ValueError: no")
+	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow ValueError: no")
 	succeeds("backup")
-	r.wantTold(r.told(gatherEvents+1), "1 recovered m/flow backup")
+	r.wantTold(r.told(alertBatchWindow+1), "1 recovered m/flow backup")
 	succeeds("")
-	r.wantTold(r.told(gatherEvents+1), "1 recovered m/flow")
+	r.wantTold(r.told(alertBatchWindow+1), "1 recovered m/flow")
 	late := start("hello")
 	r.wantTold(r.told(60_000), "1 not-finished m/flow hello")
 	r.ok(failure(late, "no"))
-	r.wantTold(r.told(gatherEvents+1), "1 failed m/flow hello ValueError: no")
+	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow hello ValueError: no")
 	r.ok(&DeleteSchedule{Workspace: w, Name: "hello"})
 	r.told(0)
 	if told := r.store.View().Alert("", "a").Told; len(told) > 0 {
@@ -143,15 +144,15 @@ func TestABackfillRecoversAsAWhole(t *testing.T) {
 			}
 			r.drain()
 			r.now += 1000
-			r.ok(&LookForAlerts{})
+			r.ok(&EvaluateAlerts{})
 		}
 	}
 	finish("1")
-	r.wantTold(r.told(gatherEvents), "1 failed m/flow s ValueError: no")
+	r.wantTold(r.told(alertBatchWindow), "1 failed m/flow s ValueError: no")
 	r.ok(&RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"})
 	r.drain()
 	finish("")
-	r.wantTold(r.told(gatherEvents), "1 recovered m/flow s")
+	r.wantTold(r.told(alertBatchWindow), "1 recovered m/flow s")
 }
 
 // Earlier builds noted which workflow fails, and not which of its schedules.
@@ -167,9 +168,9 @@ func TestFailuresThatAnEarlierBuildHasNoted(t *testing.T) {
 		r.write(&noted)
 		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 		if len(schedules) <= 1 {
-			r.wantTold(r.told(gatherEvents+1), "1 recovered m/flow")
+			r.wantTold(r.told(alertBatchWindow+1), "1 recovered m/flow")
 		} else {
-			r.wantTold(r.told(gatherEvents + 1)) // it is unknown which of them it was
+			r.wantTold(r.told(alertBatchWindow + 1)) // it is unknown which of them it was
 		}
 	}
 }
@@ -187,10 +188,10 @@ func TestWhatIsNoFailure(t *testing.T) {
 	page := submitRun(w, r.now)
 	page.ForAlert = true
 	r.ok(failure(r.ok(page).ExecutionID, "nobody there"))
-	r.wantTold(r.told(gatherEvents + 1))
+	r.wantTold(r.told(alertBatchWindow + 1))
 	r.drain()
 	r.ok(failure(first.RunID+":1:2", "twice"))
-	r.wantTold(r.told(gatherEvents+1), "1 failed m/flow ValueError: twice")
+	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow ValueError: twice")
 }
 
 func TestConditionsAreToldOnce(t *testing.T) {
@@ -237,19 +238,20 @@ func TestSignsOfLife(t *testing.T) {
 		want  int
 	}{{0, 1}, {10 * 60_000, 1}, {5*60_000 - 1, 0}, {1, 1}} {
 		r.now += tt.after
-		r.ok(&LookForAlerts{})
-		open := slices.Collect(r.store.View().Notices())
+		r.ok(&EvaluateAlerts{})
+		open := slices.Collect(r.store.View().Notifications())
 		if len(open) != tt.want {
 			t.Errorf("look %d: %d notices, want %d", i, len(open), tt.want)
 		}
 		if i > 0 && len(open) > 0 { // the first was on its way for ten minutes
-			r.ok(&SettleNotice{ID: open[0].ID})
+			r.ok(&SettleNotification{ID: open[0].ID})
 		}
 	}
 	r.refused(CodeBadRequest, &PutAlert{Name: "both", On: []string{AlertAlive, AlertFailed}, To: []byte("x")})
 }
 
-// TestTheOriginOfAFailure: a workflow fails with the error of a task that it has called, after another task has failed in vain.
+// TestTheOriginOfAFailure: a workflow fails with the error of a task that it has called, after
+// another task has failed in vain.
 func TestTheOriginOfAFailure(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
@@ -270,28 +272,29 @@ func TestFaultsAreToldOnceTheyLast(t *testing.T) {
 	r, _ := alerting(t, PutAlert{On: []string{AlertNode}})
 	look := func(after int64, faults ...NodeFault) (told string) {
 		r.now += after
-		r.ok(&LookForAlerts{Faults: faults})
-		for n := range r.store.View().Notices() {
+		r.ok(&EvaluateAlerts{Faults: faults})
+		for n := range r.store.View().Notifications() {
 			told = string(n.Content)
-			r.ok(&SettleNotice{ID: n.ID})
+			r.ok(&SettleNotification{ID: n.ID})
 		}
 		return told
 	}
 	clock := NodeFault{Kind: "clock", Node: "N1", Name: "host1", Text: "the clock of host1 is wrong", Since: r.now}
 	seen := clock
 	seen.Since += 1000 // another node has seen it later
-	if told := look(faultLasts-1, clock, seen); told != "" {
+	if told := look(minFaultDuration-1, clock, seen); told != "" {
 		t.Errorf("too early: %s", told)
 	}
 	if told := look(1, clock, seen); !strings.Contains(told, "the clock of host1 is wrong") || !strings.Contains(told, `"count":1`) {
 		t.Errorf("told: %s", told)
 	}
-	if told := look(faultLasts, clock, seen); told != "" {
+	if told := look(minFaultDuration, clock, seen); told != "" {
 		t.Errorf("again: %s", told)
 	}
 }
 
-// More and more runs are late. That makes a message every ten seconds, and fewer while they are not taken.
+// More and more runs are late. That makes a message every ten seconds, and fewer while they are not
+// taken.
 func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished}, After: 1000})
@@ -300,9 +303,9 @@ func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 		for range seconds / 3 {
 			r.ok(submitRun(w, r.now))
 			r.now += 3000
-			r.ok(&LookForAlerts{})
+			r.ok(&EvaluateAlerts{})
 		}
-		for range r.store.View().Notices() {
+		for range r.store.View().Notifications() {
 			notices++
 		}
 		return notices
@@ -310,8 +313,8 @@ func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 	if n := late(60); n < 4 || n > 6 {
 		t.Errorf("%d notices in a minute", n)
 	}
-	for n := range r.store.View().Notices() {
-		r.ok(&SettleNotice{ID: n.ID, Trouble: "refused", GivenUp: true})
+	for n := range r.store.View().Notifications() {
+		r.ok(&SettleNotification{ID: n.ID, Trouble: "refused", GivenUp: true})
 	}
 	if n := late(1800); n < 2 || n > 3 {
 		t.Errorf("%d notices in half an hour in which none can be delivered", n)
@@ -322,11 +325,11 @@ func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 func TestManyLateRunsHideNoOtherTrouble(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished, AlertDisk}, After: 1000})
-	for range maxTold + 10 {
+	for range maxReportedConditions + 10 {
 		r.ok(submitRun(w, r.now))
 	}
 	got := r.told(60_000)
-	if len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprint(maxTold, " not-finished m/flow")) {
+	if len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprint(maxReportedConditions, " not-finished m/flow")) {
 		t.Errorf("told %.100q", got)
 	}
 	r.wantTold(r.told(60_000, "host2"), "1 disk host2")
@@ -339,15 +342,15 @@ func TestMissedSchedulesAreTold(t *testing.T) {
 	r.at("12:35:00")
 	r.want(w, "12:10-12:30 missed, 12:30 missed")
 	r.wantTold(r.told(1000))
-	r.wantTold(r.told(gatherEvents), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
-	r.wantTold(r.told(gatherEvents))
+	r.wantTold(r.told(alertBatchWindow), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
+	r.wantTold(r.told(alertBatchWindow))
 	stuck := *r.store.View().Schedule(w, "s")
 	stuck.Paused, stuck.Reason = true, "no run can be started: x"
 	r.write(&stuck)
 	r.wantTold(r.told(1000), "1 missed m/flow s schedule s is paused: no run can be started: x")
-	r.wantTold(r.told(gatherEvents))
+	r.wantTold(r.told(alertBatchWindow))
 	r.ok(&DeleteSchedule{Workspace: w, Name: "s"})
-	r.wantTold(r.told(gatherEvents))
+	r.wantTold(r.told(alertBatchWindow))
 	if told := r.store.View().Alert("", "a").Told; len(told) > 0 {
 		t.Errorf("the rule still remembers %q", told)
 	}
@@ -365,7 +368,7 @@ func TestTheCodeSaysWhatAlertsWatch(t *testing.T) {
 	r.wantTold(r.told(59_999))
 	r.wantTold(r.told(1), "1 not-finished m/flow")
 	r.ok(failure(root, "no"))
-	r.wantTold(r.told(gatherEvents+1), "1 failed m/flow ValueError: no")
+	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow ValueError: no")
 	if a := r.store.View().Alert(w, "m/flow"); a == nil || a.Calls != "m/page" {
 		t.Errorf("the rule is %+v", a)
 	}
@@ -390,9 +393,9 @@ func TestAnIdleMeshWritesNothing(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertNode}})
 	r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
-	r.now += gatherEvents
+	r.now += alertBatchWindow
 	scratch := r.store.Scratch()
-	Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: []Request{&LookForAlerts{}}})
+	Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: []Request{&EvaluateAlerts{}}})
 	if !scratch.Empty() {
 		t.Error("it wrote something")
 	}
@@ -419,7 +422,7 @@ func TestAlertRequests(t *testing.T) {
 	r.ok(rule(func(p *PutAlert) { p.Workspace = w })) // each workspace has names of its own
 	r.ok(&TestAlert{Name: "a"})
 	r.ok(&DeleteAlert{Name: "a"})
-	for range r.store.View().Notices() {
+	for range r.store.View().Notifications() {
 		t.Error("a notice outlives its alert")
 	}
 	r.refused(CodeNotFound, &DeleteAlert{Name: "a"})
@@ -438,7 +441,7 @@ func TestArchivedWorkspacesHaveNoAlerts(t *testing.T) {
 	for a := range r.store.View().Alerts() {
 		left += a.Name
 	}
-	for n := range r.store.View().Notices() {
+	for n := range r.store.View().Notifications() {
 		left += " notice of " + n.Alert
 	}
 	if left != "a notice of a" {
@@ -450,12 +453,12 @@ func TestUndeliveredNoticesStay(t *testing.T) {
 	t.Parallel()
 	r, _ := alerting(t, PutAlert{On: []string{AlertFailed}})
 	id := r.ok(&TestAlert{Name: "a"}).Notice
-	r.ok(&SettleNotice{ID: id, Trouble: "refused"})
-	if a, n := r.store.View().Alert("", "a"), r.store.View().Notice(id); n == nil || n.Trouble != "refused" || a.Trouble != "refused" || a.SentAt != 0 {
+	r.ok(&SettleNotification{ID: id, Trouble: "refused"})
+	if a, n := r.store.View().Alert("", "a"), r.store.View().Notification(id); n == nil || n.LastError != "refused" || a.LastError != "refused" || a.SentAt != 0 {
 		t.Errorf("the alert is %+v, the notice %+v", a, n)
 	}
-	r.ok(&SettleNotice{ID: id})
-	if a := r.store.View().Alert("", "a"); r.store.View().Notice(id) != nil || a.Trouble != "" || a.SentAt != r.now {
+	r.ok(&SettleNotification{ID: id})
+	if a := r.store.View().Alert("", "a"); r.store.View().Notification(id) != nil || a.LastError != "" || a.SentAt != r.now {
 		t.Errorf("the alert is %+v", a)
 	}
 }

@@ -57,7 +57,8 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	if !slices.ContainsFunc(arguments, hasCanonical) {
 		return key, ""
 	}
-	// A call with same_node=True works on the caller's files, and a new attempt has new directories.
+	// A call with same_node=True works on the caller's files, and a new attempt has new
+	// directories.
 	usesFiles := r.SameNode && !r.Once
 	local := slices.ContainsFunc(arguments, func(v state.Value) bool { return v.Local })
 	if local && (!run.Durable || usesFiles) {

@@ -11,40 +11,44 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// What a trigger finds becomes arrivals, and each arrival becomes one run (RULES.md 11).
+// What a trigger finds becomes trigger events, and each event becomes one run (RULES.md 11).
 
 const (
-	// CodeOutdated refuses a look that began with another memory than the trigger has now.
+	// CodeOutdated refuses a poll that began with a different trigger state than the current one.
 	CodeOutdated = "outdated"
-	// arrivalChunk is how many arrivals one transaction starts or removes.
-	arrivalChunk = 50
-	// arrivalBurst is after how many runs a trigger waits until the latest of them begin. A queued run takes many times the memory of an arrival, and
-	// cannot be paused with its trigger.
-	arrivalBurst = 1000
-	// maxCopied is about how many bytes of a result its followers copy. Larger copies could make the entry of the result itself too large.
+	// triggerEventChunk is how many events one transaction starts or removes.
+	triggerEventChunk = 50
+	// triggerEventBurst is the number of runs after which a trigger waits for the latest of them to
+	// begin. A queued run takes many times the memory of an event, and cannot be paused with its
+	// trigger.
+	triggerEventBurst = 1000
+	// maxCopied is the approximate maximum size, in bytes, of a result that its followers copy.
+	// Larger copies could make the result's own entry too large.
 	maxCopied = 8 << 10
-	// maxTriggered is how many of its runs a trigger remembers.
+	// maxTriggered is how many of its latest runs a trigger records.
 	maxTriggered = 10
 )
 
-// NoteFound hands in what a look has found. Much takes several requests, and nothing of it counts before the last one.
+// NoteFound commits the result of a poll. A large result spans several requests, and none of it
+// takes effect before the last one.
 type NoteFound struct {
 	Session, Name string
-	// Look is the id of the look, and Version that of the trigger with which it began.
+	// Look is the ID of the poll, and Version the version of the trigger when the poll began.
 	Look    string
 	Version int64
-	// From is how many things the requests before this one had.
+	// From is the number of items in the preceding requests.
 	From  int
 	Found []Found
-	// Assets are made first. The values of this request and of later ones may refer to them.
+	// Assets are created first. The values in this request and later ones may refer to them.
 	Assets []PersistAsset
-	// Last makes the look count. Memory then has the parts that have changed, and Dropped names those that are gone.
+	// Last commits the poll. Memory then holds the parts of the trigger state that have changed,
+	// and Dropped names those that were removed.
 	Last    bool
-	Memory  []state.Memory
+	Memory  []state.TriggerStatePart
 	Dropped []string
 }
 
-// Found is the argument of one run, and a few words that say what it is.
+// Found is the argument of one run, with a brief description.
 type Found struct {
 	Argument state.Value
 	What     string
@@ -59,13 +63,13 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 	}
 	old := d.Trigger(s.Workspace, r.Name)
 	switch {
-	case old != nil && old.Look == r.Look, old != nil && old.Staging == r.Look && r.From < old.Staged:
-		return Answer{}, nil // a repeat
+	case old != nil && old.LastPoll == r.Look, old != nil && old.Staging == r.Look && r.From < old.Staged:
+		return Answer{}, nil // a duplicate
 	case old == nil || old.Removed || old.Version != r.Version || old.Waiting > 0, r.From > 0 && (old.Staging != r.Look || old.Staged != r.From):
 		return Answer{}, refuse(CodeOutdated, "another look came in between, or the trigger was changed")
 	}
 	t := *old
-	t.Untidy = t.Untidy || t.Staging != "" && t.Staging != r.Look
+	t.HasOrphans = t.HasOrphans || t.Staging != "" && t.Staging != r.Look
 	t.Staging, t.Staged = r.Look, r.From+len(r.Found)
 	for i := range r.Assets {
 		a, err := d.putAsset(t.Workspace, &r.Assets[i])
@@ -79,37 +83,37 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 		if err != nil {
 			return Answer{}, err
 		}
-		d.Put(&state.Arrival{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, What: line(f.What)})
+		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, What: truncateLine(f.What)})
 	}
 	if r.Last {
-		if err := r.remember(d, &t); err != nil {
+		if err := r.updateState(d, &t); err != nil {
 			return Answer{}, err
 		}
 		if t.Staged > 0 {
 			d.arrived(&t)
 		}
-		t.Look, t.Waiting, t.Staging, t.Staged = r.Look, t.Staged, "", 0
+		t.LastPoll, t.Waiting, t.Staging, t.Staged = r.Look, t.Staged, "", 0
 		t.Version++
 	}
 	d.Put(&t)
 	return Answer{}, nil
 }
 
-func (r *NoteFound) remember(d *decision, t *state.Trigger) (err error) {
-	t.Memory = slices.DeleteFunc(slices.Clone(t.Memory), func(old state.Memory) bool {
-		return slices.Contains(r.Dropped, old.Name) || slices.ContainsFunc(r.Memory, func(m state.Memory) bool { return m.Name == old.Name })
+func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {
+	t.State = slices.DeleteFunc(slices.Clone(t.State), func(old state.TriggerStatePart) bool {
+		return slices.Contains(r.Dropped, old.Name) || slices.ContainsFunc(r.Memory, func(m state.TriggerStatePart) bool { return m.Name == old.Name })
 	})
 	for _, m := range r.Memory {
 		if m.Value, err = d.resolve(t.Workspace, m.Value); err != nil {
 			return err
 		}
-		t.Memory = append(t.Memory, m)
+		t.State = append(t.State, m)
 	}
 	return nil
 }
 
-// followRuns gives the triggers that follow workflows an arrival for each run that an execution has ended: its own, and those that waited for its result
-// in the cache.
+// followRuns creates an event, in the triggers that follow workflows, for each run that an
+// execution has ended: its own, and those that waited for its result in the cache.
 func (d *decision) followRuns(last *state.Execution) {
 	if last.Step != 1 || last.Result.Retry > 0 || !d.AnyFollowers() {
 		return
@@ -124,11 +128,11 @@ func (d *decision) followRuns(last *state.Execution) {
 		}
 		workflow := e.Module + "/" + e.Target
 		for _, old := range slices.Collect(d.Followers(e.Workspace)) {
-			if !slices.Contains(old.Source.What, workflow) || old.Source.Failed != result.Type.Failed() || Circle(&d.View, old) != "" {
+			if !slices.Contains(old.Source.What, workflow) || old.Source.Failed != result.Type.Failed() || TriggerCycle(&d.View, old) != "" {
 				continue
 			}
 			t := *old
-			a := &state.Arrival{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), What: e.Run}
+			a := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), What: e.Run}
 			switch {
 			case t.Source.Failed:
 				a.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", describe(result)}})
@@ -147,15 +151,16 @@ func (d *decision) followRuns(last *state.Execution) {
 	}
 }
 
-// arrivals starts the runs of what triggers have found, as far as the batch has room. The triggers take turns.
-func (b *batch) arrivals() {
+// startTriggeredRuns starts runs for pending trigger events while the batch has room. The triggers
+// take turns.
+func (b *batch) startTriggeredRuns() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
 	}
 	for busy := true; busy; {
 		busy = false
 		for _, t := range slices.Collect(ReadyTriggers(b.scratch.View())) {
-			if b.scratch.Bytes() >= 2*state.BatchBytes || !b.workOff(t) {
+			if b.scratch.Bytes() >= 2*state.BatchBytes || !b.startPending(t) {
 				b.out.More = true
 				return
 			}
@@ -164,7 +169,7 @@ func (b *batch) arrivals() {
 	}
 }
 
-// ReadyTriggers walks the triggers that have arrivals to start or to remove now.
+// ReadyTriggers walks the triggers that have events to start or remove now.
 func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
 	begun := func(p state.Triggered) bool {
 		root := v.Execution(state.ExecutionID{Run: p.Run, Step: 1, Attempt: 1})
@@ -172,7 +177,7 @@ func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
 	}
 	return func(yield func(*state.Trigger) bool) {
 		for t := range v.BusyTriggers() {
-			held := t.Waiting > 0 && t.Started > 0 && t.Started%arrivalBurst == 0 && !slices.ContainsFunc(t.Past, begun)
+			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.Past, begun)
 			if !held && !yield(t) {
 				return
 			}
@@ -180,39 +185,39 @@ func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
 	}
 }
 
-// workOff starts or removes some arrivals of a trigger. It is false if the batch is full. If a run cannot be started, the trigger is paused, so that it
-// does not hold up the others.
-func (b *batch) workOff(t *state.Trigger) bool {
-	err := b.try(func(d *decision) error { return d.workOff(*t, arrivalChunk) })
+// startPending starts or removes some events of a trigger. It returns false if the batch is full.
+// If a run cannot be started, the trigger is paused, so that it does not block the others.
+func (b *batch) startPending(t *state.Trigger) bool {
+	err := b.try(func(d *decision) error { return d.startPending(*t, triggerEventChunk) })
 	if err != nil {
-		err = b.try(func(d *decision) error { return d.workOff(*t, 1) })
+		err = b.try(func(d *decision) error { return d.startPending(*t, 1) })
 	}
 	if err != nil && !errors.Is(err, state.ErrBatchFull) {
 		paused := *t
-		paused.Paused, paused.Untidy, paused.Reason = true, false, "no run can be started: "+asError(err).Message
+		paused.Paused, paused.HasOrphans, paused.Reason = true, false, "no run can be started: "+asError(err).Message
 		err = b.try(func(d *decision) error { d.Put(&paused); return nil })
 	}
 	return err == nil
 }
 
-func (d *decision) workOff(t state.Trigger, most int) error {
+func (d *decision) startPending(t state.Trigger, limit int) error {
 	if t.Waiting > 0 {
-		most = min(most, t.Waiting, arrivalBurst-int(t.Started%arrivalBurst))
+		limit = min(limit, t.Waiting, triggerEventBurst-int(t.Started%triggerEventBurst))
 	}
-	var some []*state.Arrival
-	for a := range d.Arrivals(&t) {
-		if some = append(some, a); len(some) == most {
+	var events []*state.TriggerEvent
+	for a := range d.TriggerEvents(&t) {
+		if events = append(events, a); len(events) == limit {
 			break
 		}
 	}
 	if t.Waiting == 0 {
-		t.Untidy = len(some) == most
-	} else if len(some) == 0 {
+		t.HasOrphans = len(events) == limit
+	} else if len(events) == 0 {
 		panic("trigger " + t.Name() + " waits for arrivals that do not exist")
 	}
-	for _, a := range some {
+	for _, a := range events {
 		if t.Waiting > 0 {
-			if err := d.startArrival(&t, a); err != nil {
+			if err := d.startTriggerEvent(&t, a); err != nil {
 				return err
 			}
 		}
@@ -222,8 +227,9 @@ func (d *decision) workOff(t state.Trigger, most int) error {
 	return nil
 }
 
-// startArrival starts the run of an arrival. Its labels say which trigger has started it, and for which file or after which run.
-func (d *decision) startArrival(t *state.Trigger, a *state.Arrival) error {
+// startTriggerEvent starts the run for an event. The run's labels record which trigger started it,
+// and for which file or after which run.
+func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) error {
 	r := &SubmitRun{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Labels: state.Labels{"trigger": t.Source.Kind}}
 	if !t.Source.Bare {
 		r.Arguments = []state.Value{a.Argument}
@@ -245,7 +251,7 @@ func (d *decision) startArrival(t *state.Trigger, a *state.Arrival) error {
 	if CheckLabels(cause) == nil && !strings.HasSuffix(a.What, "…") {
 		r.Labels = r.Labels.With(cause)
 	}
-	if t.Source.Node != "" && !t.Source.Copy && !t.Source.Bare { // its paths mean nothing elsewhere
+	if t.Source.Node != "" && !t.Source.Copy && !t.Source.Bare { // its paths are only valid on that node
 		r.Requires = state.Tags{}
 		maps.Copy(r.Requires, d.options(t.Workspace, t.Module, t.Target, state.Options{}, nil).Requires)
 		r.Requires["node"] = []string{NodeTag(t.Source.Node)}

@@ -7,8 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Asked is a request that a client made, with the principal that it made it as. The node that took it has checked what the principal
-// may do; here it is checked again, on the state that the decision rests on, so a token that was revoked changes nothing any more.
+// Asked is a client's request, together with the principal that made it. The node that received it
+// has checked the principal's permissions. They are checked again here, against the state that the
+// decision is based on, so that a revoked token can no longer change anything.
 type Asked struct {
 	By Principal
 	Request
@@ -26,10 +27,11 @@ func (r *Asked) decide(d *decision) (Answer, error) {
 	return r.Request.decide(d)
 }
 
-// Now is the principal as the state has its token. Without a valid one it is refused.
+// Now returns the principal according to its token in the current state. It returns an error if the
+// token is not valid.
 func (p Principal) Now(v *state.View, now int64) (Principal, error) {
 	if p.Token == "" {
-		return p, p.vouched(v, now)
+		return p, p.checkIssuerToken(v, now)
 	}
 	t := v.Token(p.Token)
 	if t == nil || !t.Valid(now) {
@@ -40,8 +42,9 @@ func (p Principal) Now(v *state.View, now int64) (Principal, error) {
 	return holder, nil
 }
 
-// vouched refuses a principal for which an issuer does not vouch any more.
-func (p Principal) vouched(v *state.View, now int64) error {
+// checkIssuerToken refuses a principal whose issuer has been removed, or whose token from that
+// issuer has expired.
+func (p Principal) checkIssuerToken(v *state.View, now int64) error {
 	if p.Issuer == "" || v.Issuer(p.Issuer) != nil && (p.Until == 0 || now < p.Until) {
 		return nil
 	}
@@ -50,7 +53,7 @@ func (p Principal) vouched(v *state.View, now int64) error {
 	return e
 }
 
-// creator is the Creator of the client that asks, "" for none.
+// creator returns the Creator of the requesting client, or "" for none.
 func (d *decision) creator() string {
 	if d.by == nil {
 		return ""
@@ -58,7 +61,8 @@ func (d *decision) creator() string {
 	return d.by.Creator()
 }
 
-// author is the name that rows show of whoever asks, "" for clients without a token.
+// author returns the name that rows show for the requesting client, or "" for clients without a
+// token.
 func (d *decision) author() string {
 	if d.by == nil {
 		return ""
@@ -66,7 +70,7 @@ func (d *decision) author() string {
 	return d.by.Label()
 }
 
-// bare is the request itself, without the principal.
+// bare returns the request itself, without the principal.
 func bare(r Request) Request {
 	if a, ok := r.(*Asked); ok {
 		return a.Request
@@ -74,7 +78,8 @@ func bare(r Request) Request {
 	return r
 }
 
-// Unauthorized says why a token gives no access. It may be nil, for one that is not known.
+// Unauthorized returns an error that explains why a token grants no access. t is nil for an unknown
+// token.
 func Unauthorized(t *state.Token) error {
 	e := refuse(CodeUnauthorized, "this mesh does not know the token: it may be another mesh's, or was not copied as a whole")
 	switch {
@@ -88,9 +93,9 @@ func Unauthorized(t *state.Token) error {
 	return e
 }
 
-// permits refuses a request that a principal may not make.
+// permits returns an error if the principal may not make the request.
 func (p Principal) permits(v *state.View, r Request) error {
-	need, where := concerns(v, r)
+	need, where := requiredAccess(v, r)
 	if err := p.Lacks(need); err != nil {
 		return err
 	}
@@ -102,7 +107,7 @@ func (p Principal) permits(v *state.View, r Request) error {
 	if run, ok := r.(*SubmitRun); ok {
 		for _, a := range run.Arguments {
 			for _, ref := range a.References {
-				if !p.reaches(v, ref) {
+				if !p.canReference(v, ref) {
 					return p.Outside("that of " + ref.ID + ", to which an argument refers")
 				}
 			}
@@ -111,9 +116,10 @@ func (p Principal) permits(v *state.View, r Request) error {
 	return nil
 }
 
-// reaches tells whether the principal may hand on what a reference leads to. What does not exist leads nowhere.
-func (p Principal) reaches(v *state.View, ref state.Reference) bool {
-	var in []string // one of them is enough
+// canReference reports whether the principal may pass on the target of a reference. A reference to
+// something that does not exist is allowed.
+func (p Principal) canReference(v *state.View, ref state.Reference) bool {
+	var in []string // access to one of them is enough
 	switch ref.Kind {
 	case state.KindExecution:
 		id, _ := state.ParseExecutionID(ref.ID)
@@ -136,23 +142,26 @@ func (p Principal) reaches(v *state.View, ref state.Reference) bool {
 	return seen || len(in) == 0
 }
 
-// place is a workspace by name, or all of a project, or of the mesh, by Everywhere.
-type place struct{ project, workspace string }
+// accessScope is a workspace by name or, with Everywhere, all workspaces of a project or of the
+// mesh.
+type accessScope struct{ project, workspace string }
 
-func (p place) String() string {
+func (p accessScope) String() string {
 	if p.workspace == Everywhere {
 		return "the whole mesh"
 	}
 	return p.workspace
 }
 
-// concerns says which role a client needs for a request, and which workspaces it is about: that of the run, step or input itself, too.
-// What does not exist has none, and is refused by the decision. Requests that no client makes need RoleAdmin.
-func concerns(v *state.View, r Request) (need string, where []place) {
-	of := func(ids ...string) (where []place) {
+// requiredAccess returns the role that a client needs for a request, and the workspaces that the
+// request affects, including that of the run, step or input itself. Something that does not exist
+// has no workspace, and is refused by the decision. Requests that clients do not make need
+// RoleAdmin.
+func requiredAccess(v *state.View, r Request) (need string, where []accessScope) {
+	of := func(ids ...string) (where []accessScope) {
 		for _, id := range ids {
 			if w := v.Workspace(id); w != nil {
-				where = append(where, place{w.Project, w.Name})
+				where = append(where, accessScope{w.Project, w.Name})
 			}
 		}
 		return where
@@ -165,15 +174,15 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	case *StartAtDesk:
 		return RoleDesk, of(q.Workspace)
 	case *StopAtDesk:
-		return RoleDesk, of(v.WorkspaceOf(q.Run)) // the decision looks whose it is
-	case *WishMail:
+		return RoleDesk, of(v.WorkspaceOf(q.Run)) // the decision checks ownership
+	case *RequestMail:
 		return RoleDesk, of(v.WorkspaceOf(q.Run))
 	case *Cancel:
 		return RoleSubmit, of(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:
 		return RoleSubmit, of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
 	case *RepairStep:
-		if where = of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.byHand() {
+		if where = of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
 			return RoleOperate, where // it calls a task with arguments that no workflow has checked
 		}
 		return RoleSubmit, where
@@ -198,11 +207,11 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	case *DismissInput:
 		return RoleSubmit, of(inputWorkspace(v, q.Input))
 	case *CreateWorkspace:
-		return RoleSubmit, append(of(q.Base), place{q.Project, q.Name})
+		return RoleSubmit, append(of(q.Base), accessScope{q.Project, q.Name})
 	case *UpdateWorkspace:
 		where = of(q.Workspace, q.Base)
 		if q.Name != "" {
-			where = append(where, place{v.Project(q.Workspace), q.Name})
+			where = append(where, accessScope{v.Project(q.Workspace), q.Name})
 		}
 		return RoleOperate, where
 	case *PauseWorkspace:
@@ -212,7 +221,7 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	case *ArchiveWorkspace:
 		return RoleOperate, of(q.Workspace)
 	case *OpenSession:
-		return RoleWorker, append(of(q.WorkspaceID), place{q.Project, q.Workspace})
+		return RoleWorker, append(of(q.WorkspaceID), accessScope{q.Project, q.Workspace})
 	case *LoseSession:
 		if s := v.Session(q.Session); s != nil {
 			return RoleWorker, of(s.Workspace)
@@ -227,7 +236,7 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	case *DeleteSecret:
 		return RoleOperate, of(q.Workspace)
 	case *AddWebhook:
-		return RoleOperate, of(q.Workspace) // its secret outlasts the token that made it
+		return RoleOperate, of(q.Workspace) // its secret outlives the token that created it
 	case *ChangeWebhook:
 		return RoleOperate, of(q.Workspace)
 	case *RemoveWebhook:
@@ -235,36 +244,36 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	case *SetLimit:
 		return RoleOperate, of(q.Workspace)
 	case *PutAlert:
-		return RoleAdmin, ofAlert(v, q.Workspace)
+		return RoleAdmin, alertScope(v, q.Workspace)
 	case *DeleteAlert:
-		return RoleAdmin, ofAlert(v, q.Workspace)
+		return RoleAdmin, alertScope(v, q.Workspace)
 	case *TestAlert:
-		return RoleAdmin, ofAlert(v, q.Workspace)
+		return RoleAdmin, alertScope(v, q.Workspace)
 	case *CreateToken, *RevokeToken:
-		return RoleAdmin, nil // the decision compares what the token is for
+		return RoleAdmin, nil // the decision checks the token's scope
 	case *LoseNode, *DrainNode, *SetCalendar, *DeleteCalendar:
-		return RoleOperate, []place{{"", Everywhere}}
+		return RoleOperate, []accessScope{{"", Everywhere}}
 	case *PutSetting:
 		if q.Name == state.SettingPaused {
-			return RoleOperate, []place{{"", Everywhere}}
+			return RoleOperate, []accessScope{{"", Everywhere}}
 		}
 		if _, scope, scoped := strings.Cut(q.Name, " "); scoped {
 			workspace, _, _ := strings.Cut(scope, " ")
 			return RoleAdmin, of(workspace)
 		}
 	}
-	return RoleAdmin, []place{{"", Everywhere}}
+	return RoleAdmin, []accessScope{{"", Everywhere}}
 }
 
-// ofAlert is what an alert is about: a workspace, or all of them.
-func ofAlert(v *state.View, workspace string) []place {
+// alertScope returns the scope of an alert: one workspace, or all of them.
+func alertScope(v *state.View, workspace string) []accessScope {
 	if w := v.Workspace(workspace); w != nil {
-		return []place{{w.Project, w.Name}}
+		return []accessScope{{w.Project, w.Name}}
 	}
-	return []place{{"", Everywhere}}
+	return []accessScope{{"", Everywhere}}
 }
 
-// inputWorkspace is that of an input, or of its run if that is packed.
+// inputWorkspace returns the workspace of an input, or of its run if the run is packed.
 func inputWorkspace(v *state.View, input string) string {
 	if id, ok := state.ParseInputID(input); ok {
 		if in := v.Input(id); in != nil {

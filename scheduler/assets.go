@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// assetTouch is by how much UsedAt of an asset may be behind the last row that refers to it, log time in milliseconds.
+	// assetTouch is how far an asset's UsedAt may lag behind the last row that refers to it, in
+	// milliseconds of log time.
 	assetTouch = 5 * 60 * 1000
-	// maxAssetText bounds what the row of an asset says beside its numbers, bytes.
+	// maxAssetText limits the size, in bytes, of the non-numeric fields in an asset's row.
 	maxAssetText = 16 << 10
 )
 
-// PersistAsset makes an asset, for an execution, of files whose list is stored. The same list is the same asset in every case, so
-// a repeat changes nothing.
+// PersistAsset creates an asset for an execution from files whose list has been stored. The same
+// list always yields the same asset, so a retry changes nothing.
 type PersistAsset struct {
 	// Session is the fencing token of the agent that runs Execution.
 	Session, Execution string
@@ -45,7 +46,7 @@ func (r *PersistAsset) decide(d *decision) (Answer, error) {
 	return Answer{Asset: &ref}, nil
 }
 
-// putAsset gives the row of an asset, which exists for a workspace from now on.
+// putAsset returns the row of an asset, which from now on exists for the workspace.
 func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, error) {
 	id, ok := AssetID(r.BlobKey)
 	text := len(r.Name)
@@ -69,24 +70,25 @@ func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, er
 	if !a.In(project) || !slices.Contains(a.Workspaces, workspace) {
 		shared := *a
 		if !a.In(project) {
-			shared.Projects = with(a.Projects, project)
+			shared.Projects = appendIfMissing(a.Projects, project)
 		}
-		shared.Workspaces = with(a.Workspaces, workspace)
+		shared.Workspaces = appendIfMissing(a.Workspaces, workspace)
 		a = &shared
 		d.Put(a)
 	}
 	return a, nil
 }
 
-// with gives the list with a text, once.
-func with(list []string, text string) []string {
+// appendIfMissing returns list if it contains text, and otherwise a copy with text appended.
+func appendIfMissing(list []string, text string) []string {
 	if slices.Contains(list, text) {
 		return list
 	}
 	return append(slices.Clone(list), text)
 }
 
-// AssetID is the id of the asset with a list: 90 bits of the key of its blob, so that it is the same wherever it is made.
+// AssetID returns the ID of the asset whose file list has the given blob key. It uses 90 bits of
+// the key, so the ID is the same wherever the asset is created.
 func AssetID(blobKey string) (id string, ok bool) {
 	raw, err := hex.DecodeString(blobKey)
 	if err != nil || len(raw) != 32 {
@@ -101,7 +103,7 @@ func AssetID(blobKey string) (id string, ok bool) {
 	return string(text), true
 }
 
-// UseAsset lets an execution look into an asset, which it then depends on.
+// UseAsset lets an execution read an asset, and records the dependency.
 type UseAsset struct {
 	Session, Execution string
 	Asset              string
@@ -124,18 +126,20 @@ func (r *UseAsset) decide(d *decision) (Answer, error) {
 	return Answer{Asset: &ref}, nil
 }
 
-// ForgetAssets removes assets to which neither a row nor a pack referred when the leader looked. The leader makes this request itself.
+// ForgetAssets removes assets that no row or pack referred to when the leader scanned them. The
+// leader makes this request itself.
 //
-// There are no counts of references. Each value that refers to an asset names the asset's list, and only that keeps the asset. The leader
-// looks now and then, in a state and its packs, for lists that nothing names. A reference that was written since that state has set
-// UsedAt, which may be behind by assetTouch, so that a wide fan-out writes it once. Therefore only assets that were last used before Before
-// are removed, and no reference ever leads nowhere.
+// There is no reference counting. Each value that refers to an asset names the asset's file list,
+// and only that keeps the asset alive. The leader periodically scans a state and its packs for
+// unreferenced lists. A reference written since that state has set UsedAt, which may lag by
+// assetTouch so that a wide fan-out writes it only once. Therefore only assets last used before
+// Before are removed, and no reference ever dangles.
 type ForgetAssets struct {
 	Assets []string
 	Before int64
 }
 
-// ForgetBefore is what Before has to be for a state that was read at a log time.
+// ForgetBefore returns the value of Before for a state that was read at the given log time.
 func ForgetBefore(readAt int64) int64 { return readAt - assetTouch }
 
 func (r *ForgetAssets) decide(d *decision) (Answer, error) {
@@ -147,7 +151,7 @@ func (r *ForgetAssets) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// touch notes that a row which refers to an asset is written now.
+// touch records that a row that refers to the asset is being written now.
 func (d *decision) touch(a *state.Asset) {
 	if d.now-a.UsedAt >= d.sizes.AssetTouch {
 		used := *a
@@ -156,7 +160,8 @@ func (d *decision) touch(a *state.Asset) {
 	}
 }
 
-// asset gives the reference to an asset of a workspace's project, for a row that is written now.
+// asset returns a reference to an asset of the workspace's project, for a row that is being written
+// now.
 func (d *decision) asset(workspace, id string) (state.Reference, error) {
 	a := d.Asset(id)
 	if a == nil || !a.In(d.Project(workspace)) {
@@ -166,14 +171,15 @@ func (d *decision) asset(workspace, id string) (state.Reference, error) {
 	return a.Reference(), nil
 }
 
-// resolve gives a value as it is kept: its references to assets say what is known of them. It refuses one that refers to an asset
-// which does not exist, or to an input which does not exist for the workspace.
+// resolve returns a value in its stored form, with the metadata of its asset references filled in.
+// It refuses a value that refers to an asset that does not exist, or to an input that does not
+// exist for the workspace.
 func (d *decision) resolve(workspace string, value state.Value) (state.Value, error) {
-	own := false // the request's value is not changed
+	own := false // copy on write: the request's value must not change
 	for i, r := range value.References {
 		switch r.Kind {
 		case state.KindInput:
-			if err := d.present(workspace, state.RunOf(r.ID)); err != nil {
+			if err := d.requireUnpacked(workspace, state.RunOf(r.ID)); err != nil {
 				return value, err
 			}
 			if VisibleInput(&d.View, workspace, r.ID) == nil {

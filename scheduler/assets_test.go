@@ -33,7 +33,8 @@ func TestWhatIsKnownOfAnAssetIsFilledIn(t *testing.T) {
 		t.Errorf("the same list is %s, another one %s", again.ID, other.ID)
 	}
 
-	// An argument that names the asset, a step with a key: the value that was sent is left alone, and has the same key.
+	// An argument that names the asset, a step with a key: the value that was sent is left alone,
+	// and has the same key.
 	argument := state.Value{Data: []byte("1"), References: []state.Reference{{Kind: state.KindAsset, ID: want.ID}}}
 	call := &SubmitStep{Session: "S", Parent: root, Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Arguments: []state.Value{argument},
 		Options: state.Options{Cache: &state.Cache{All: true}}}

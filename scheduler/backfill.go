@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// MaxEach is how many values a backfill may have.
+	// MaxEach is the maximum number of values in a backfill.
 	MaxEach = 1000
 	// startTogether is how many runs of a backfill one decision starts.
 	startTogether = 10
 )
 
-// checkEach says what is wrong with a backfill.
+// checkEach validates a backfill.
 func checkEach(p *state.Plan) error {
 	switch e := p.Each; {
 	case p.Cron != "" || p.Every != 0 || p.Calendar != "" || p.FreeDay != "":
@@ -29,8 +29,9 @@ func checkEach(p *state.Plan) error {
 	return nil
 }
 
-// taken refuses a new schedule, because its name has another one. "exists" tells the client that gives a backfill once more that it is the same.
-func taken(old *state.Schedule, p *state.Plan) error {
+// scheduleNameTaken returns the error for a new schedule whose name is in use. The detail "exists"
+// indicates to a client that resubmits a backfill that it is the same one.
+func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
 	e := &Error{Code: CodeBadRequest, Message: "a schedule named " + old.Name + " exists already", Details: map[string]string{"name": "exists"}}
 	if old.Plan.Each == nil || p.Each == nil {
 		return e
@@ -44,8 +45,9 @@ func taken(old *state.Schedule, p *state.Plan) error {
 	return e
 }
 
-// startEach notes how runs of a backfill have ended, and starts the next ones. What it starts and what it notes about that are one change, so each
-// value gets one run, whichever node leads.
+// startEach records the outcomes of a backfill's finished runs and starts the next ones. Starting
+// the runs and recording them are one atomic change, so each value gets one run, whichever node is
+// the leader.
 func (f *firing) startEach() error {
 	for i := 0; i < len(f.Runs); {
 		if f.alive(f.Runs[i]) {
@@ -78,8 +80,8 @@ func (f *firing) startEach() error {
 	return nil
 }
 
-// again starts another run for each value whose run has failed.
-func (f *firing) again() error {
+// retryFailed starts another run for each value whose run has failed.
+func (f *firing) retryFailed() error {
 	if len(f.Failed) == 0 {
 		return refuse(CodeBadRequest, "no run of %s has failed", f.Name)
 	}

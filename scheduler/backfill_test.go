@@ -102,7 +102,8 @@ func TestBackfillRefusals(t *testing.T) {
 	}
 }
 
-// The same backfill may be asked for again, which shows how far it is. Another one needs another name.
+// The same backfill may be asked for again, which shows how far it is. Another one needs another
+// name.
 func TestTheNameOfABackfillIsTaken(t *testing.T) {
 	t.Parallel()
 	for want, changes := range map[string][]func(*state.Plan){

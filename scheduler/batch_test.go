@@ -12,7 +12,7 @@ type broken struct{ how string }
 
 func (b *broken) decide(d *decision) (Answer, error) {
 	d.Put(&state.Setting{Name: "trace", Value: 1})
-	d.tell(EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
+	d.emit(EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
 	answer := Answer{RunID: "trace"}
 	switch b.how {
 	case "panics":

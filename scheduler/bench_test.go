@@ -6,7 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// BenchmarkCall measures a child call and its result, decided and applied on one replica, in batches of 20.
+// BenchmarkCall measures a child call and its result, decided and applied on one replica, in
+// batches of 20.
 func BenchmarkCall(b *testing.B) {
 	r := newRig(&testing.T{})
 	root := r.running()
@@ -47,7 +48,8 @@ func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	}
 }
 
-// BenchmarkBehindAFullLimit measures a run that is submitted, placed and ends while 100,000 calls wait behind a full limit.
+// BenchmarkBehindAFullLimit measures a run that is submitted, placed and ends while 100,000 calls
+// wait behind a full limit.
 func BenchmarkBehindAFullLimit(b *testing.B) {
 	for name, limits := range map[string][]state.DeclaredLimit{
 		"nothing waits":     nil,
@@ -85,7 +87,8 @@ func BenchmarkBehindAFullLimit(b *testing.B) {
 	}
 }
 
-// BenchmarkAlertsWithABacklog measures a look of an alert for late runs while 10,000 runs of a workflow without a deadline are open.
+// BenchmarkAlertsWithABacklog measures a look of an alert for late runs while 10,000 runs of a
+// workflow without a deadline are open.
 func BenchmarkAlertsWithABacklog(b *testing.B) {
 	r, w := alerting(&testing.T{}, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
 	for range 50 {
@@ -98,6 +101,6 @@ func BenchmarkAlertsWithABacklog(b *testing.B) {
 	r.now += hour
 	b.ResetTimer()
 	for range b.N {
-		Step(r.store.Scratch(), Input{Now: r.now, Random: r.ids, Requests: []Request{&LookForAlerts{}}})
+		Step(r.store.Scratch(), Input{Now: r.now, Random: r.ids, Requests: []Request{&EvaluateAlerts{}}})
 	}
 }

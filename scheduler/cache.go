@@ -7,10 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxCacheText bounds namespace and version.
+// maxCacheText limits the length of a cache's namespace and version.
 const maxCacheText = 200
 
-// cacheKey is what a call has in common with those that may stand in for it; "" without a cache.
+// cacheKey returns the key that a call shares with the calls that it may reuse, or "" if it is not
+// cached.
 func cacheKey(s *state.Step) (string, error) {
 	c := s.Cache
 	if c == nil {
@@ -34,11 +35,13 @@ func cacheKeyOf(s *state.Step, arguments []state.Value) string {
 	return argumentsKey(cmp.Or(c.Namespace, s.Module+":"+s.Target), c.Version, Params{All: c.All, Indexes: c.Params}, arguments)
 }
 
-// maxCandidates bounds what is looked at for a cache hit: values that are too old stay in the index.
+// maxCandidates limits how many executions are examined for a cache hit, because expired values
+// stay in the index.
 const maxCandidates = 100
 
-// useCache links a first attempt that is due to the newest execution of another step with its cache key, in its workspace or
-// one that it inherits from, that gave a value not too long ago or has no result yet.
+// useCache links a first attempt that is due to the newest execution of another step with the same
+// cache key. That execution must be in the same workspace or one that it inherits from, and must
+// have returned a value recently enough or have no result yet.
 func (d *decision) useCache(e *state.Execution) {
 	step := d.Step(e.ID().StepID())
 	if step.Cache == nil {
@@ -66,17 +69,17 @@ func (d *decision) useCache(e *state.Execution) {
 	}
 }
 
-// candidate is the newest execution in a workspace that may stand in for e, nil when there is none. One that is out of contact does not,
-// although memos and durable runs do find it.
+// candidate returns the newest execution in a workspace that e may reuse, or nil if there is none.
+// An execution that is out of contact is not reused, although memos and durable runs do find it.
 func (d *decision) candidate(e *state.Execution, workspace, key string, age *int64) *state.Execution {
-	looked := 0
+	examined := 0
 	for x := range d.Cached(workspace, key) {
-		if looked++; looked > maxCandidates {
+		if examined++; examined > maxCandidates {
 			return nil
 		}
 		switch {
-		case x.Run == e.Run && x.Step == e.Step, Spoiled(&d.View, x):
-		case d.Run(x.Run) == nil: // just being put away
+		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
+		case d.Run(x.Run) == nil: // being archived
 		case x.Result != nil && age != nil && (*age == 0 || d.now-x.CompletedAt > *age):
 		case x.Result == nil && (d.silent(x) || d.archived(x.Workspace) || d.underCancel(x) || d.waitsFor(x, e)):
 		default:

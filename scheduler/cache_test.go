@@ -78,7 +78,8 @@ func TestWhoeverIsLinkedSharesTheOutcome(t *testing.T) {
 	}
 }
 
-// From the entry of the cancellation on nothing below it stands in, whether the sweep has come there or not.
+// From the entry of the cancellation on nothing below it stands in, whether the sweep has come
+// there or not.
 func TestWhatIsBeingCancelledDoesNotStandIn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -127,7 +128,8 @@ func TestNamespaceVersionAndParamsMakeTheKey(t *testing.T) {
 	}
 }
 
-// A call with its caller's key, or that of a caller of an execution that is linked to it, would wait for ever.
+// A call with its caller's key, or that of a caller of an execution that is linked to it, would
+// wait forever.
 func TestNobodyWaitsForItself(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

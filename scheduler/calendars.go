@@ -13,30 +13,36 @@ import (
 
 const (
 	maxCalendars = 100
-	// maxCalendarDays is how many days a calendar has from people and files together, and maxDayName how many characters the name of one has.
+	// maxCalendarDays is the maximum number of days in a calendar, manual and imported together.
+	// maxDayName is the maximum length of a day's name in characters.
 	maxCalendarDays = 3000
 	maxDayName      = 100
 	maxImports      = 50
 
 	calendarNames = "a calendar's name is letters, digits, _, - and dots, at most 100"
-	// skippedFree is why there is no run for a due time on a holiday that came with a new version.
+	// skippedFree is the reason for skipping a due time on a holiday that a new version introduced.
 	skippedFree = "a free day"
-	// skippedMoved is why there is none for a due time that a change of the calendar has moved from an earlier day.
+	// skippedMoved is the reason for skipping a due time that a calendar change has moved from an
+	// earlier day.
 	skippedMoved = "it has had its run before the calendar was changed"
 )
 
-// inWords is a schedule such as "last working day", which older versions cannot read.
-var inWords = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that counts working days"}
+// workingDayFormat is the format of a schedule such as "last working day", which older versions
+// cannot read.
+var workingDayFormat = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that counts working days"}
 
-// SetCalendar makes a calendar, or changes what the request gives. The next due times of its schedules move with it.
+// SetCalendar creates a calendar, or updates the fields that the request sets. The next due times
+// of its schedules move accordingly.
 type SetCalendar struct {
 	RequestID, Name string // RequestID as in PutSchedule
-	// Country is a code or a name, and "" takes the country away. Weekend has days of the week, 0 = Sunday. With nil, they stay.
+	// Country is a code or a name; "" removes the country. Weekend lists days of the week; 0 =
+	// Sunday. If nil, they are unchanged.
 	Country *string
 	Weekend []int
 	// NoWeekend makes all days of the week working days.
 	NoWeekend bool
-	// Forget are dates that were given by hand, or names of imported files. Days are added after that.
+	// Forget lists manually entered dates, or names of imported files, to remove. Days are added
+	// afterwards.
 	Forget []string
 	Days   []state.CalendarDay
 	// Import replaces the days of the file with that name.
@@ -44,7 +50,7 @@ type SetCalendar struct {
 }
 
 func (r *SetCalendar) decide(d *decision) (Answer, error) {
-	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
 		return Answer{}, err
 	}
 	old, c := d.Calendar(r.Name), &state.Calendar{Name: r.Name}
@@ -64,10 +70,10 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 	}
 	c.At, c.By = d.now, d.author()
 	d.Put(c)
-	for _, s := range following(&d.View, c.Name) {
+	for _, s := range schedulesUsingCalendar(&d.View, c.Name) {
 		d.moveDue(s, old, c)
 	}
-	d.noted(r.RequestID, noRun)
+	d.storeAnswer(r.RequestID, noRun)
 	return Answer{}, nil
 }
 
@@ -99,7 +105,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == gone })
 	}
 	if len(r.Forget) > 0 && size() == before {
-		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no day or file " + line(r.Forget[0]) + " of its own",
+		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no day or file " + truncateLine(r.Forget[0]) + " of its own",
 			Hint: "to work on a public holiday or on a day of a file, set it as a working day"}
 	}
 	if c.Days, err = checkedDays(append(c.Days, r.Days...)); err != nil {
@@ -127,13 +133,13 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 	return nil
 }
 
-// checkedDays sorts days. Of two with the same date, the later one counts.
+// checkedDays validates and sorts days. Of two with the same date, the later one wins.
 func checkedDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
 	byDate := map[string]state.CalendarDay{}
 	for _, day := range days {
 		_, once := time.Parse(time.DateOnly, day.Date)
 		if _, yearly := time.Parse(time.DateOnly, "2028-"+day.Date); once != nil && yearly != nil {
-			return nil, refuse(CodeBadRequest, "%q is no day: write 2027-12-24, or 12-24 for every year", line(day.Date))
+			return nil, refuse(CodeBadRequest, "%q is no day: write 2027-12-24, or 12-24 for every year", truncateLine(day.Date))
 		}
 		if utf8.RuneCountInString(day.Name) > maxDayName {
 			return nil, refuse(CodeBadRequest, "the name of %s has more than %d characters", day.Date, maxDayName)
@@ -143,8 +149,8 @@ func checkedDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
 	return slices.SortedFunc(maps.Values(byDate), func(a, b state.CalendarDay) int { return strings.Compare(a.Date, b.Date) }), nil
 }
 
-// following are the schedules of all workspaces that name a calendar.
-func following(v *state.View, calendar string) (found []*state.Schedule) {
+// schedulesUsingCalendar returns the schedules of all workspaces that name a calendar.
+func schedulesUsingCalendar(v *state.View, calendar string) (found []*state.Schedule) {
 	for s := range v.AllSchedules() {
 		if w := v.Workspace(s.Workspace); s.Plan.Calendar == calendar && !s.Removed && w != nil && w.Live() {
 			found = append(found, s)
@@ -153,12 +159,13 @@ func following(v *state.View, calendar string) (found []*state.Schedule) {
 	return found
 }
 
-// moveDue moves the next due time of a schedule whose calendar has changed. No time that has passed becomes due. If the next one is moved into the past,
-// as when tomorrow was the last working day, it counts as missed, so that alerts tell of it.
+// moveDue moves the next due time of a schedule whose calendar has changed. No past time becomes
+// due. If the next due time moves into the past, as when tomorrow was the last working day, it
+// counts as missed, so that alerts report it.
 func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
 	table, err := timetable(s.Plan, c)
 	if err != nil {
-		return // Blocked says why
+		return // Blocked reports the reason
 	}
 	f, after := d.firing(s), d.now-s.Delay()
 	if s.Due > 0 {
@@ -186,8 +193,9 @@ func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
 	d.Put(&f.Schedule)
 }
 
-// hasRunBefore tells whether the next due time is the one of the latest run, which a changed calendar has moved to a later day. Then the time of that run is
-// not due any more, and the next one is nearer to it than to the one that was to follow, and nearer than any earlier one.
+// hasRunBefore reports whether the next due time is that of the latest run, moved to a later day by
+// a calendar change. In that case the time of that run is no longer due, and the next due time is
+// closer to it than to the time that was to follow, and closer than any earlier one.
 func (f *firing) hasRunBefore(table *Timetable, following int64) bool {
 	for _, o := range slices.Backward(f.Past) {
 		if o.Run == "" {
@@ -205,14 +213,14 @@ type DeleteCalendar struct {
 }
 
 func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
-	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
 		return Answer{}, err
 	}
 	c := d.Calendar(r.Name)
 	if c == nil {
 		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no calendar " + r.Name, Hint: "'coflux calendars' lists those that exist"}
 	}
-	if users := following(&d.View, r.Name); len(users) > 0 {
+	if users := schedulesUsingCalendar(&d.View, r.Name); len(users) > 0 {
 		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s of workspace %s follows it", r.Name, users[0].Name, d.Workspace(users[0].Workspace).Name)
 		err.Hint = "first change or delete the schedules that name it"
 		return Answer{}, err
@@ -223,7 +231,7 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 		}
 	}
 	d.Delete(c)
-	d.noted(r.RequestID, noRun)
+	d.storeAnswer(r.RequestID, noRun)
 	return Answer{}, nil
 }
 

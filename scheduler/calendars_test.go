@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// banking is a rig with the calendar bank and a schedule s that follows it. It begins on Thursday, 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
+// banking is a rig with the calendar bank and a schedule s that follows it. It begins on Thursday,
+// 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
 func banking(t *testing.T, plan state.Plan) (*rig, string) {
 	r, w := scheduling(t, state.Plan{Cron: "@yearly"})
 	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
@@ -19,7 +20,8 @@ func banking(t *testing.T, plan state.Plan) (*rig, string) {
 	return r, w
 }
 
-// wantDays compares the outcomes and the waiting times of a schedule, and then its next due time, as days of the month.
+// wantDays compares the outcomes and the waiting times of a schedule, and then its next due time,
+// as days of the month.
 func (r *rig) wantDays(workspace, name, want string) {
 	r.Helper()
 	day := func(at int64) string { return time.UnixMilli(at).UTC().Format("2") }

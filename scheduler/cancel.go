@@ -2,7 +2,7 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Cancel ends an execution and all its descendants, asked from outside.
+// Cancel is an external request to cancel an execution and all its descendants.
 type Cancel struct {
 	Workspace, Execution string
 }
@@ -12,7 +12,7 @@ func (r *Cancel) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	id, ok := state.ParseExecutionID(r.Execution)
-	if err := d.present(r.Workspace, id.Run); err != nil {
+	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
 		return Answer{}, err
 	}
 	e := d.Execution(id)
@@ -27,8 +27,8 @@ func (r *Cancel) decide(d *decision) (Answer, error) {
 	return Answer{ExecutionID: r.Execution}, nil
 }
 
-// CancelHandles ends executions and their descendants, and inputs, asked by a running execution of the same project. What
-// is unknown there or has ended is skipped.
+// CancelHandles is a running execution's request to cancel executions, with their descendants, and
+// inputs in its project. Handles that are unknown there or have already ended are skipped.
 type CancelHandles struct {
 	Session, Execution string
 	Handles            []string
@@ -42,7 +42,7 @@ func (r *CancelHandles) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	for _, h := range r.Handles {
-		if err := d.present(by.Workspace, state.RunOf(h)); err != nil {
+		if err := d.requireUnpacked(by.Workspace, state.RunOf(h)); err != nil {
 			return Answer{}, err
 		}
 		if d.cancelInput(by, h) {
@@ -55,10 +55,11 @@ func (r *CancelHandles) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// cancel ends one execution and marks its descendants; from this entry on every decision treats them as cancelled, the
-// sweep records it row by row (RULES.md 3). The attempts that are linked by retries are one call: whichever of them is
-// cancelled, the last one ends, and so does what any of them called. A run that it became
-// ends too; another call that has taken its place does not.
+// cancel ends one execution and marks its descendants. From this entry on, every decision treats
+// them as cancelled, and the sweep records that row by row (RULES.md 3). Attempts linked by retries
+// are one call: whichever of them is cancelled, the last one ends, along with everything that any
+// of them called. A run that the call spawned ends too, but another call that has superseded it
+// does not.
 func (d *decision) cancel(e *state.Execution, reason string) {
 	last := lastAttempt(&d.View, e)
 	if last.Result == nil {
@@ -69,7 +70,8 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 		d.cancelRun(root, reason)
 	}
 	first := firstAttempt(&d.View, e)
-	// After a rerun, it continues steps that earlier attempts have called. The call of a workflow has none.
+	// After a rerun, it continues steps that earlier attempts called. A call of a workflow has
+	// none.
 	if d.Run(e.Run).Durable && (e.Step == 1 || e.Type == state.TypeTask) {
 		for before := range earlier(&d.View, first) {
 			if before.Lap != first.Lap {
@@ -81,8 +83,8 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 	d.cancelBelow(first.ID(), last.Attempt)
 }
 
-// cancelRun ends the run of a root that was called, with a sweep of its own: whichever attempt is open in its workspace,
-// and what any of them called.
+// cancelRun cancels the run of a called workflow's root, using a separate sweep. It ends whichever
+// attempt is unfinished in the root's workspace, and everything that any attempt called.
 func (d *decision) cancelRun(root *state.Execution, reason string) {
 	last := root.Attempt
 	for e := range d.Attempts(root.ID().StepID()) {
@@ -95,8 +97,8 @@ func (d *decision) cancelRun(root *state.Execution, reason string) {
 	d.cancelBelow(root.ID(), last)
 }
 
-// cancelBelow marks the descendants of an execution and of the further attempts of its step through the given one, if
-// there may be any.
+// cancelBelow marks the descendants of an execution, and of the later attempts of its step up to
+// and including through, if there may be any.
 func (d *decision) cancelBelow(first state.ExecutionID, through int) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
 	if through > first.Attempt {
@@ -110,7 +112,8 @@ func (d *decision) cancelBelow(first state.ExecutionID, through int) {
 	}
 }
 
-// underCancel tells whether a cancellation in progress covers the execution. Costs nothing while there is none.
+// underCancel reports whether a cancellation in progress covers the execution. It costs nothing
+// while there is none.
 func (d *decision) underCancel(e *state.Execution) bool {
 	var all subjects
 	for s := range d.Sweeps() {
@@ -121,7 +124,8 @@ func (d *decision) underCancel(e *state.Execution) bool {
 	return all != nil && covered(&d.View, e, all, map[state.StepID]bool{})
 }
 
-// subjects are the executions whose descendants are being cancelled: ranges of the attempts of a step in a workspace.
+// subjects are the executions whose descendants are being cancelled, as ranges of attempts of a
+// step in a workspace.
 type subjects map[subject][][2]int
 
 type subject struct {
@@ -129,7 +133,7 @@ type subject struct {
 	workspace string
 }
 
-// with adds those of a sweep.
+// with adds the subjects of a sweep.
 func (s subjects) with(v *state.View, sweep *state.Sweep) subjects {
 	if s == nil {
 		s = subjects{}
@@ -151,9 +155,9 @@ func (s subjects) has(e *state.Execution) bool {
 	return false
 }
 
-// covered climbs from an execution to the root, as far as its workspace goes, and tells whether it meets one of the
-// subjects: a cancellation does not reach into other workspaces. seen remembers steps whose executions in
-// that workspace were decided already.
+// covered reports whether an execution or one of its ancestors is among the subjects. It stops at
+// the workspace boundary, because a cancellation does not reach into other workspaces. seen caches
+// the result for steps whose executions in that workspace were already checked.
 func covered(v *state.View, e *state.Execution, all subjects, seen map[state.StepID]bool) bool {
 	if all.has(e) {
 		return true
@@ -170,8 +174,8 @@ func covered(v *state.View, e *state.Execution, all subjects, seen map[state.Ste
 	return in
 }
 
-// parentOf is the execution that called a step, for the root of a run the one that called the workflow; nil for a run that
-// was started from outside.
+// parentOf returns the execution that called a step or, for the root of a run, the one that called
+// the workflow. It returns nil for a run that was started externally.
 func parentOf(v *state.View, id state.StepID) *state.Execution {
 	parent := ""
 	if s := v.Step(id); s != nil && s.Parent != "" {

@@ -93,7 +93,8 @@ func TestCancelHandles(t *testing.T) {
 	r.refused(CodeFenced, &CancelHandles{Session: "S1", Execution: root, Handles: []string{b}})
 }
 
-// tree makes children of the root in one deep chain or many beside each other, without any session ready.
+// tree makes children of the root in one deep chain or many beside each other, without any session
+// ready.
 func (r *rig) tree(root string, n int, deep bool) (ids []string) {
 	parent := root
 	for i := 0; i < n; {
@@ -168,7 +169,8 @@ func TestCancelOf10000StepsIsSweptInBoundedEntries(t *testing.T) {
 	}
 }
 
-// From the entry of the cancellation on every decision treats the descendants as cancelled, swept or not.
+// From the entry of the cancellation on every decision treats the descendants as cancelled, swept
+// or not.
 func TestWhatASweepHasNotReachedIsCancelledAllTheSame(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

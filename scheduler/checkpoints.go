@@ -6,16 +6,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Bounds of the checkpoints of a step. All of them travel with each attempt.
+// Limits on the checkpoints of a step, all of which are sent with each attempt.
 const (
 	maxCheckpoints    = 200
 	maxCheckpointName = 200 // bytes
 )
 
-// SaveCheckpoints writes named values that the next attempt of the execution's step finds again: all of them, or none.
+// SaveCheckpoints atomically writes named values that are available to the next attempt of the
+// execution's step.
 type SaveCheckpoints struct {
 	Session, Execution string
-	// Writes name each checkpoint once. Without any the answer says that all earlier requests of the session are stored.
+	// Writes names each checkpoint at most once. If it is empty, the answer confirms that all
+	// earlier requests of the session are stored.
 	Writes []CheckpointWrite
 	// Observed is committed with the writes, because it says which calls they make a replay skip.
 	Observed *Observed `codec:",omitempty"`
@@ -40,7 +42,8 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 	}
 	step := e.ID().StepID()
 	if own := slices.Collect(d.Checkpoints(step, e.Workspace)); len(own) == 0 {
-		// From now on the workspace on which this one is based is not looked at: its values may not go together with the new ones.
+		// From now on the base workspace is not consulted, because its values may be inconsistent
+		// with the new ones.
 		for _, c := range Checkpoints(&d.View, e) {
 			d.Put(&state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: c.Name, Value: c.Value})
 		}
@@ -69,9 +72,9 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// Checkpoints gives the values with which an attempt begins, by name: those of its step in its workspace, or in the nearest one on which
-// that is based and in which there are any. They are never taken from two workspaces, because the cursor of one does not fit the total
-// of the other.
+// Checkpoints returns the values with which an attempt begins, by name. They are its step's
+// checkpoints in its workspace, or in the nearest base workspace that has any. They are never mixed
+// from two workspaces, because a cursor from one would not match a total from the other.
 func Checkpoints(v *state.View, e *state.Execution) (set []CheckpointWrite) {
 	for w := range v.Lineage(e.Workspace) {
 		any := false

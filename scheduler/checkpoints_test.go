@@ -88,8 +88,8 @@ func TestCheckpointsAreWrittenTogetherOrNotAtAll(t *testing.T) {
 	r.refused(CodeTooLarge, saved("S1", root, "one_more=1"))
 }
 
-// A derived workspace begins with the checkpoints of its base. Once it has written any itself, the base is not looked at any more: a cursor of
-// one does not go together with the total of the other.
+// A derived workspace begins with the checkpoints of its base. Once it has written any itself, the
+// base is not looked at any more: a cursor of one does not go together with the total of the other.
 func TestCheckpointsOfADerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -2,10 +2,10 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// largeChunk is the size of a blob, in bytes, from which on it is not merged with others.
+// largeChunk is the blob size, in bytes, at or above which a chunk is not merged with others.
 const largeChunk = 256 << 10
 
-// putChunk writes a chunk and counts it among its neighbours.
+// putChunk writes a chunk and sets its position among the adjacent chunks of its level.
 func (d *decision) putChunk(id state.StreamID, c *state.Chunk) {
 	c.Stream, c.Part = id.String(), 1
 	if before := d.ChunkBefore(id, c.First); before != nil && before.Level == c.Level {
@@ -15,11 +15,11 @@ func (d *decision) putChunk(id state.StreamID, c *state.Chunk) {
 	d.wakeReaders(id)
 }
 
-// MergeChunks puts one chunk, whose items are in a blob by now, in the place of several. The leader itself asks for it. If they are not
-// there any more, or were merged already, nothing changes.
+// MergeChunks replaces several chunks with one whose items have been stored in a blob. The leader
+// makes this request itself. If the chunks no longer exist or were already merged, nothing changes.
 type MergeChunks struct {
 	Stream string
-	// First is the number of the first item, Next that of the one after the last.
+	// First is the number of the first item, and Next the number after the last.
 	First, Next      int64
 	BlobKey, RefsKey string
 	Size             int64

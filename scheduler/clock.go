@@ -3,33 +3,39 @@ package scheduler
 import "time"
 
 const (
-	// steadyLead is how long the voters' clocks have to be ahead of log time before it follows them.
+	// steadyLead is how long the voters' clocks must be ahead of log time before it jumps forward
+	// to them.
 	steadyLead = time.Minute
-	// steadyLag is how long log time has to be ahead of the voters' clocks, and by at least lagMatters, before it is turned back.
-	steadyLag, lagMatters = 2 * time.Minute, time.Minute
-	// slowDown is the part of its speed that log time gives up while it is ahead of the voters' clocks.
+	// steadyLag is how long log time must be at least minClockLag ahead of the voters' clocks
+	// before it is turned back.
+	steadyLag, minClockLag = 2 * time.Minute, time.Minute
+	// slowDown is the divisor for the fraction by which log time slows while it is ahead of the
+	// voters' clocks.
 	slowDown = 10
 )
 
-// Clock is log time on the leader (RULES.md 4). It follows the monotonic clock. The voters' wall clocks correct it: once at the start, forward only
-// after they have been ahead for a minute, and back by running a tenth slower. If that would take too long, the leader turns it back.
+// Clock keeps log time on the leader (RULES.md 4). It follows the monotonic clock, and the voters'
+// wall clocks correct it: once at the start, forward only after they have been ahead for a minute,
+// and backward by running a tenth slower. If that would take too long, the leader turns it back.
 type Clock struct {
 	nanos int64
-	ahead time.Duration // of the voters' clocks; it is slower until this is made up for
+	ahead time.Duration // lead over the voters' clocks; it runs slower until this is zero
 	lead  time.Duration // the smallest lead of the voters' clocks since `since`; 0 when they did not lead
 	since int64         // log time, nanoseconds
 
-	lag      time.Duration // the smallest by which log time was ahead since lagSince, 0 when it was not ahead by much
+	lag      time.Duration // the smallest lead of log time since lagSince; 0 when that was insignificant
 	lagSince int64         // log time, nanoseconds
 }
 
-// NewClock continues from last, the log time of the latest entry in milliseconds, or from the voters' time if that is
-// later: the mesh may have been off for days.
+// NewClock returns a Clock that continues from last, the log time of the latest entry in
+// milliseconds, or from the voters' time if that is later, since the mesh may have been down for
+// days.
 func NewClock(last int64, voters time.Time) *Clock {
 	return &Clock{nanos: max(last*int64(time.Millisecond), voters.UnixNano())}
 }
 
-// Advance moves the clock by the monotonic time since the last call and returns log time in milliseconds.
+// Advance moves the clock by the monotonic time since the last call and returns log time in
+// milliseconds.
 func (c *Clock) Advance(elapsed time.Duration) int64 {
 	elapsed = max(elapsed, 0)
 	slower := min(elapsed/slowDown, c.ahead)
@@ -38,14 +44,16 @@ func (c *Clock) Advance(elapsed time.Duration) int64 {
 	return c.nanos / int64(time.Millisecond)
 }
 
-// Observe compares the clock, which was advanced just now, with the voters' time. The clock follows by the smallest lead
-// that it has seen within a minute, so a wall clock that is wrong for some seconds changes nothing.
+// Observe compares the clock, which must just have been advanced, with the voters' time. The clock
+// jumps forward by the smallest lead observed over a minute, so a wall clock that is wrong for a
+// few seconds has no effect.
 //
-// A majority of the voters has reached one time and has not passed another. To turn log time back, a majority has to say that it is ahead.
+// A majority of the voters has reached the first time, and a majority has not passed the second.
+// Log time is turned back only if a majority shows that it is ahead.
 func (c *Clock) Observe(reached, notPassed time.Time) {
 	lead, lag := time.Duration(reached.UnixNano()-c.nanos), time.Duration(c.nanos-notPassed.UnixNano())
 	switch {
-	case lag < lagMatters:
+	case lag < minClockLag:
 		c.lag = 0
 	case c.lag == 0:
 		c.lag, c.lagSince = lag, c.nanos
@@ -67,7 +75,8 @@ func (c *Clock) Observe(reached, notPassed time.Time) {
 	}
 }
 
-// Lag is by how much log time has been ahead of the voters' clocks for long enough to turn it back, 0 if it has not.
+// Lag returns how far log time is ahead of the voters' clocks, if it has been ahead for long enough
+// to be turned back, and otherwise 0.
 func (c *Clock) Lag() time.Duration {
 	if c.lag > 0 && c.nanos-c.lagSince >= int64(steadyLag) {
 		return c.lag.Truncate(time.Millisecond)
@@ -75,7 +84,8 @@ func (c *Clock) Lag() time.Duration {
 	return 0
 }
 
-// TurnBack sets the clock back after the state is ready for that (TurnBack), or only begins to wait again if lag is 0.
+// TurnBack sets the clock back once the state has been prepared for that (TurnBack). If lag is 0,
+// it only restarts the wait.
 func (c *Clock) TurnBack(lag time.Duration) {
 	c.nanos -= int64(lag)
 	c.lag, c.ahead = 0, max(c.ahead-lag, 0)

@@ -2,7 +2,7 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// deferKey is what calls have in common of which only the last is to be made; "" without params.
+// deferKey returns the key shared by calls of which only the last is to be made, or "" if p is nil.
 func deferKey(s *state.Step, p *Params) (string, error) {
 	if p == nil {
 		return "", nil
@@ -13,8 +13,9 @@ func deferKey(s *state.Step, p *Params) (string, error) {
 	return argumentsKey(s.Module+":"+s.Target, "", *p, canonical(s.Arguments, false)), nil
 }
 
-// collapse leaves one of the executions with e's defer key that no agent was given yet: the one with the latest time to
-// start, among equals the newest, which is e. The others have its outcome, but for those that it waits for.
+// collapse keeps only one of the unassigned executions with e's defer key: the one with the latest
+// start time or, on a tie, the newest, which is e. The others are linked to its outcome, except for
+// those that it waits for.
 func (d *decision) collapse(e *state.Execution) {
 	var others []*state.Execution
 	survivor := e

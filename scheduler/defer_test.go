@@ -7,7 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// postponed makes a call that later ones with the same arguments take the place of, due after so many milliseconds.
+// postponed makes a call that later ones with the same arguments take the place of, due after so
+// many milliseconds.
 func (r *rig) postponed(parent string, number, delay int64, p Params, arguments ...string) string {
 	r.Helper()
 	c := call("S1", parent, number)

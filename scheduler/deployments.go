@@ -10,41 +10,47 @@ import (
 )
 
 const (
-	// keptVersions is how many versions a deployment has at least before old ones are removed: the current one and five others.
+	// keptVersions is the number of versions that a deployment always retains: the current one and
+	// five others.
 	keptVersions = 6
-	// maxDeployments bounds those of a workspace, because each new run looks at all of them.
+	// maxDeployments limits the deployments of a workspace, because each new run scans all of them.
 	maxDeployments = 100
-	// maxEnvironment bounds the description of an environment, in bytes: a deployment is one row, with all its versions.
+	// maxEnvironment limits the size of an environment's description in bytes, because a deployment
+	// is one row, including all its versions.
 	maxEnvironment = 64 << 10
 )
 
 var deploymentName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// ValidDeployment tells whether a deployment may have the name.
+// ValidDeployment reports whether name is a valid deployment name.
 func ValidDeployment(name string) bool { return deploymentName.MatchString(name) }
 
-// Deploy makes a new version of a deployment the current one. A node has imported it before.
+// Deploy makes a new version of a deployment current. A node has already imported it.
 type Deploy struct {
-	// RequestID is a ULID: a repeat with the same one is answered with the same version. May be empty.
+	// RequestID is a ULID. A retry with the same one is answered with the same version. It may be
+	// empty.
 	RequestID, Workspace, Name string
-	// Expects is the current version that the deployer has seen, 0 for none.
+	// Expects is the current version as seen by the deployer, or 0 for none.
 	Expects int
-	// From is the older version to which this one goes back, 0 for none. It may not have been removed meanwhile.
+	// From is the older version that this one rolls back to, or 0 for none. It must not have been
+	// removed in the meantime.
 	From int
-	// Bundle is the key of the blob, Size its bytes.
+	// BlobKey is the key of the bundle, and Size its size in bytes.
 	BlobKey string
 	Size    int64
-	// Imports are the modules to import. Modules are those with tasks and workflows, with what is to be registered of them.
+	// Imports are the modules to import. Modules are the manifests to register for those that have
+	// tasks and workflows.
 	Imports []string
 	Modules []ModuleManifest
-	// Environment as in state.DeployedVersion; nil for none.
+	// Environment is as in state.DeployedVersion; nil for none.
 	Environment []byte
-	// Replace takes modules over that something else serves.
+	// Replace takes over modules that something else serves.
 	Replace bool
 	By      string // the caller's name, "" if it has none
-	// Script as in state.Deployment. It changes nothing about a deployment that was made without it.
+	// Script is as in state.Deployment. It has no effect on a deployment that was created without
+	// it.
 	Script bool `codec:",omitempty"`
-	// Repair as in state.DeployedVersion.
+	// Repair is as in state.DeployedVersion.
 	Repair bool `codec:",omitempty"`
 	// If a trigger looks renamed, CarryOver gives it the state of the old one. Otherwise it starts
 	// afresh, or with ConfirmRenames the request is refused.
@@ -53,7 +59,7 @@ type Deploy struct {
 }
 
 func (r *Deploy) decide(d *decision) (Answer, error) {
-	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
 		version, _ := strconv.Atoi(known)
 		return Answer{Version: version}, err
 	}
@@ -82,8 +88,8 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 		version.Modules = append(version.Modules, m.Module)
 	}
 	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.Serves, m) }) {
-		d.noted(r.RequestID, strconv.Itoa(r.Expects))
-		return Answer{Version: r.Expects}, nil // nothing would change, and it would take the place of an older version
+		d.storeAnswer(r.RequestID, strconv.Itoa(r.Expects))
+		return Answer{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
 	if err := d.takeModules(&next, version.Modules, r.Replace); err != nil {
 		return Answer{}, err
@@ -101,19 +107,20 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	if err := d.registerAll(r.Workspace, modules, registration{paused: in.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
 		return Answer{}, err
 	}
-	d.noted(r.RequestID, strconv.Itoa(version.Number))
+	d.storeAnswer(r.RequestID, strconv.Itoa(version.Number))
 	return Answer{Version: version.Number}, nil
 }
 
-// Outdated says whether the request would be refused because another version is current, so that no node imports it for nothing.
+// Outdated returns an error if the request would be refused because another version is current, so
+// that no node imports it needlessly.
 func (r *Deploy) Outdated(v *state.View) error {
 	if r.RequestID != "" && v.Request(state.RequestULID, "", r.RequestID) != nil {
-		return nil // it was decided, and is asked for again
+		return nil // a retry of a decided request
 	}
 	return r.compare(v.Deployment(r.Workspace, r.Name))
 }
 
-// check says what is wrong with the request by itself, and gives the blobs that the environment needs.
+// check validates the request itself, and returns the blobs that the environment needs.
 func (r *Deploy) check() (files []state.DeployedFile, err error) {
 	switch {
 	case !ValidDeployment(r.Name):
@@ -158,8 +165,9 @@ func (r *Deploy) compare(old *state.Deployment) error {
 	return nil
 }
 
-// takeModules refuses modules that another deployment or nodes themselves serve, or takes them over for new runs. A project takes over from
-// a single file without being asked to, unless a schedule runs that: the file was a first try of it.
+// takeModules refuses modules that are served by another deployment or by nodes' local code, or
+// takes them over for new runs. A project takes over from a single-file script without replace,
+// unless a schedule runs the script, because the file was a first draft of the project.
 func (d *decision) takeModules(to *state.Deployment, modules []string, replace bool) error {
 	for _, module := range modules {
 		if slices.Contains(to.Serves, module) {
@@ -185,7 +193,7 @@ func (d *decision) takeModules(to *state.Deployment, modules []string, replace b
 	return nil
 }
 
-// servedBy names a node that has a module by itself, "" if none does.
+// servedBy returns the name of a node that has a module in its local code, or "" if none does.
 func servedBy(v *state.View, workspace, module string) string {
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Module == module && t.Code == "" }) {
@@ -195,7 +203,7 @@ func servedBy(v *state.View, workspace, module string) string {
 	return ""
 }
 
-// withoutUnused leaves out old versions that no unfinished execution needs.
+// withoutUnused returns versions without the old ones that no unfinished execution needs.
 func (d *decision) withoutUnused(workspace string, versions []state.DeployedVersion) []state.DeployedVersion {
 	old := len(versions) - keptVersions
 	if old <= 0 {
@@ -212,8 +220,9 @@ func (d *decision) withoutUnused(workspace string, versions []state.DeployedVers
 	return kept
 }
 
-// codeFor names the code that a new attempt of a step runs. What follows an earlier attempt keeps its code, and what is called has the
-// code of its caller if that has the module (RULES.md 9).
+// codeFor returns the ID of the code that a new attempt of a step runs. An attempt that follows an
+// earlier one keeps its code, and a call uses its caller's code if that contains the module
+// (RULES.md 9).
 func (d *decision) codeFor(s *state.Step, workspace string, attempt int) string {
 	next := &state.Execution{Run: s.Run, Step: s.Number, Attempt: attempt, Workspace: workspace}
 	for before := range earlier(&d.View, next) {
@@ -224,14 +233,15 @@ func (d *decision) codeFor(s *state.Step, workspace string, attempt int) string 
 		caller = d.Run(s.Run).Parent
 	}
 	id, called := state.ParseExecutionID(caller)
-	if parent := d.Execution(id); called && parent != nil && parent.Workspace == workspace && d.has(parent, s.Module) {
+	if parent := d.Execution(id); called && parent != nil && parent.Workspace == workspace && d.codeHasModule(parent, s.Module) {
 		return parent.Code
 	}
 	return d.CodeFor(workspace, s.Module)
 }
 
-// reuse has nodes serve the code of an execution again, which may be of an old version that nothing uses any more.
-func (d *decision) reuse(e *state.Execution) error {
+// reactivateCode makes nodes serve the code of an execution again. It may belong to an old version
+// that is no longer in use.
+func (d *decision) reactivateCode(e *state.Execution) error {
 	if e.Code == "" {
 		return nil
 	}
@@ -240,12 +250,12 @@ func (d *decision) reuse(e *state.Execution) error {
 		return &Error{Code: CodeNotFound, Message: "the version with which it ran was removed", Hint: "run it again with the current one"}
 	}
 	same := *by
-	d.Put(&same) // nodes look at what is needed when the row is written
+	d.Put(&same) // writing the row makes nodes recheck which versions are needed
 	return nil
 }
 
-// has tells whether the code of an execution has a module.
-func (d *decision) has(e *state.Execution, module string) bool {
+// codeHasModule reports whether the code of an execution contains a module.
+func (d *decision) codeHasModule(e *state.Execution, module string) bool {
 	if e.Code == "" {
 		return d.DeploymentOf(e.Workspace, module) != nil && servedBy(&d.View, e.Workspace, module) != ""
 	}
@@ -253,7 +263,8 @@ func (d *decision) has(e *state.Execution, module string) bool {
 	return v != nil && slices.Contains(v.Modules, module)
 }
 
-// takeOver gives a deployment what was queued for nodes that had one of its modules by themselves, once no such node is left (RULES.md 9).
+// takeOver moves executions that were queued for nodes' local code to the deployment that serves
+// their module, once no node has the module locally (RULES.md 9).
 func (b *batch) takeOver() {
 	v := b.scratch.View()
 	for by := range v.AllDeployments() {
@@ -266,7 +277,7 @@ func (b *batch) takeOver() {
 					break
 				}
 				if b.takeOverClass(v, c, by.Current().Code) {
-					b.out.More = true // there may be others of the target, with tags
+					b.out.More = true // the target may have other classes, with tags
 				}
 			}
 		}
@@ -288,7 +299,8 @@ func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (some b
 	return some
 }
 
-// notDeployed refuses to register modules that a deployment serves: what new runs use is registered with it.
+// notDeployed refuses to register modules that a deployment serves, because the deployment
+// registers what new runs use.
 func (d *decision) notDeployed(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
 		if by := d.DeploymentOf(workspace, m.Module); by != nil {
@@ -299,7 +311,7 @@ func (d *decision) notDeployed(workspace string, modules []ModuleManifest) error
 	return nil
 }
 
-// versionText names the version of the code that a class needs: "7 of shop".
+// versionText describes the version of the code that a class needs: "7 of shop".
 func versionText(v *state.View, c state.Class) string {
 	if by, version := v.DeployedAs(c.Workspace, c.Code); version != nil {
 		return strconv.Itoa(version.Number) + " of " + by.Name

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// deployment is a version of the deployment shop with module m; its bundle is called like its content.
+// deployment is a version of the deployment shop with module m; its bundle is called like its
+// content.
 func deployment(workspace, bundle string, expects int) *Deploy {
 	return &Deploy{Workspace: workspace, Name: "shop", Expects: expects, BlobKey: bundle, Size: 1, Imports: []string{"m"}, Modules: []ModuleManifest{module("m", "flow "+bundle)}}
 }
@@ -183,7 +184,7 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	r.refused(CodeNotFound, gone)
 }
 
-// The bundles of an archived workspace would otherwise be kept for ever.
+// The bundles of an archived workspace would otherwise be kept forever.
 func TestArchivedWorkspacesHaveNoDeployments(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

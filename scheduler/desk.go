@@ -10,18 +10,22 @@ import (
 )
 
 const (
-	// DeskRuns is how many runs of a person the desk remembers, and DeskMemory for how long, milliseconds.
-	DeskRuns   = 50
-	DeskMemory = 90 * 24 * 60 * 60 * 1000
-	// deskMails is how many mails a user, token or link may wish for within mailWindow, milliseconds.
-	deskMails  = 30
-	mailWindow = 60 * 60 * 1000
-	// DeskAlert stands in the notices of the desk for the name of an alert. No alert can have it.
+	// DeskRuns is how many runs the desk keeps per user, and DeskRetention for how long, in
+	// milliseconds.
+	DeskRuns      = 50
+	DeskRetention = 90 * 24 * 60 * 60 * 1000
+	// maxDeskMails is how many emails a user, token or link may request within mailWindow
+	// milliseconds.
+	maxDeskMails = 30
+	mailWindow   = 60 * 60 * 1000
+	// DeskAlert takes the place of an alert's name in the desk's notifications. It is not a valid
+	// alert name.
 	DeskAlert = "(desk)"
 )
 
-// StartAtDesk starts a run as the workflow is registered, but for Defer and a Cache of some arguments, and notes whose it is.
-// The node that asks has checked with whom the workflow is shared.
+// StartAtDesk starts a run with the workflow's registered options, except for Defer and a Cache on
+// only some arguments, and records its owner. The requesting node has checked whom the workflow is
+// shared with.
 type StartAtDesk struct {
 	RequestID      string
 	Workspace      string
@@ -37,13 +41,13 @@ func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 		return d.knownAnswer(r.Workspace, id, err)
 	}
 	for _, a := range r.Arguments {
-		for _, ref := range a.References { // otherwise the id of an asset would be enough to read it through a workflow
+		for _, ref := range a.References { // otherwise an asset's ID would be enough to read it through a workflow
 			if ref.Kind != state.KindAsset || d.Request(state.RequestUpload, r.Workspace, d.owner()+ref.ID) == nil {
 				return Answer{}, refuse(CodeNotFound, "a file was sent more than a day ago, or by somebody else: choose it again")
 			}
 		}
 	}
-	// Both would lead to the result of somebody else, who may have given other arguments.
+	// Both could return the result of another user, who may have given different arguments.
 	submit.Given = []string{"Defer"}
 	if f := d.Workflow(r.Workspace, r.Module, r.Target); f != nil && f.Options.Cache != nil && !f.Options.Cache.All {
 		submit.Given = append(submit.Given, "Cache")
@@ -52,12 +56,12 @@ func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return answer, err
 	}
-	d.forgetDeskRuns()
+	d.pruneDeskRuns()
 	d.Put(&state.DeskRun{Owner: d.owner(), Run: answer.RunID, Workspace: r.Workspace, Module: r.Module, Target: r.Target, Parameters: r.Parameters, CreatedAt: d.now})
 	return answer, nil
 }
 
-// owner is the Owner of the client that asks.
+// owner returns the Owner of the requesting client.
 func (d *decision) owner() string {
 	if d.by == nil {
 		return Principal{}.Owner()
@@ -65,25 +69,26 @@ func (d *decision) owner() string {
 	return d.by.Owner()
 }
 
-// DeskRunsOf gives the runs that the desk remembers of an owner, the newest first.
+// DeskRunsOf returns the runs that the desk has recorded for an owner, newest first.
 func DeskRunsOf(v *state.View, owner string) []*state.DeskRun {
 	return slices.SortedStableFunc(v.DeskRunsOf(owner), func(a, b *state.DeskRun) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
 }
 
-// forgetDeskRuns makes room for one more run of the client that asks, and forgets some old runs of anybody. Runs for which a mail is wished stay.
-func (d *decision) forgetDeskRuns() {
+// pruneDeskRuns makes room for one more run of the requesting client, and removes some expired runs
+// of any owner. Runs with a pending email request are kept.
+func (d *decision) pruneDeskRuns() {
 	own := DeskRunsOf(&d.View, d.owner())
 	old := own[min(len(own), DeskRuns-1):]
 	for row := range d.OldestDeskRuns() {
-		if row.CreatedAt > d.now-DeskMemory || len(old) >= DeskRuns {
+		if row.CreatedAt > d.now-DeskRetention || len(old) >= DeskRuns {
 			break
 		}
-		if !row.Wished() && !slices.Contains(old, row) {
+		if !row.MailRequested() && !slices.Contains(old, row) {
 			old = append(old, row)
 		}
 	}
 	for _, row := range old {
-		if !row.Wished() {
+		if !row.MailRequested() {
 			d.Delete(row)
 		}
 	}
@@ -97,7 +102,7 @@ func (d *decision) ownRun(run string) (*state.DeskRun, error) {
 	return row, nil
 }
 
-// root is the latest attempt of the workflow of a run, nil if the run is archived.
+// root returns the latest attempt of a run's root step, or nil if the run is archived.
 func (d *decision) root(row *state.DeskRun) (latest *state.Execution) {
 	for e := range d.RunExecutions(row.Run, 1) {
 		if e.Step > 1 {
@@ -110,7 +115,7 @@ func (d *decision) root(row *state.DeskRun) (latest *state.Execution) {
 	return latest
 }
 
-// StopAtDesk cancels a run of the client that asks. A repeat is harmless.
+// StopAtDesk cancels a run of the requesting client. It is idempotent.
 type StopAtDesk struct {
 	Run string
 }
@@ -120,20 +125,21 @@ func (r *StopAtDesk) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	if e := d.root(row); e != nil && e.Result == nil { // one with a result may lead to the run of somebody else
+	if e := d.root(row); e != nil && e.Result == nil { // one with a result may link to another user's run
 		return (&Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).decide(d)
 	}
 	return Answer{}, nil
 }
 
-// WishMail has a mail sent when a run of the client that asks has ended. There is one mail for a run: until it is made, a repeat changes the address.
-type WishMail struct {
+// RequestMail requests an email for when a run of the requesting client has ended. There is one
+// email per run: until it is created, another request changes the address.
+type RequestMail struct {
 	Run, To string
-	// Link is the address of the run's page, "" if that is not known.
+	// Link is the URL of the run's page, or "" if it is unknown.
 	Link string
 }
 
-func (r *WishMail) decide(d *decision) (Answer, error) {
+func (r *RequestMail) decide(d *decision) (Answer, error) {
 	old, err := d.ownRun(r.Run)
 	if err != nil || old.Notice != "" {
 		return Answer{}, err
@@ -149,15 +155,16 @@ func (r *WishMail) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// countMail refuses a mail too many. It counts by creator, because the holder of a link can be any number of owners.
+// countMail enforces the rate limit on emails. It counts by creator, because the holder of a link
+// can be any number of owners.
 func (d *decision) countMail() error {
 	count, end := 0, d.now+mailWindow
 	if k := d.Request(state.RequestMails, "", d.creator()); k != nil && k.ExpiresAt > d.now {
-		count, _ = strconv.Atoi(k.Answer) // as it is written below
+		count, _ = strconv.Atoi(k.Answer) // written below as an integer
 		end = k.ExpiresAt
 	}
-	if count >= deskMails {
-		e := refuse(CodeRateLimited, "no more than %d mails an hour can be asked for with one login or link", deskMails)
+	if count >= maxDeskMails {
+		e := refuse(CodeRateLimited, "no more than %d mails an hour can be asked for with one login or link", maxDeskMails)
 		e.Hint = "the work goes on: look at this page again later"
 		return e
 	}
@@ -165,7 +172,7 @@ func (d *decision) countMail() error {
 	return nil
 }
 
-// DeskMail is the content of a notice of the desk.
+// DeskMail is the content of a notification from the desk.
 type DeskMail struct {
 	To       string `json:"to"`
 	Workflow string `json:"workflow"` // its name, without the module
@@ -174,10 +181,11 @@ type DeskMail struct {
 	Link   string `json:"link"`
 }
 
-// lookAtDesk makes the mails of the runs that have ended. Like those of alerts, they are committed before they are sent.
-func (d *decision) lookAtDesk() error {
-	for _, old := range slices.Collect(d.WishedDeskRuns()) {
-		mail := DeskMail{To: old.Mail, Workflow: old.Target, Ending: "has ended", Link: old.Link} // of an archived run, no more is at hand
+// createDeskMails creates the emails for the runs that have ended. Like those of alerts, they are
+// committed before they are sent.
+func (d *decision) createDeskMails() error {
+	for _, old := range slices.Collect(d.MailRequestedDeskRuns()) {
+		mail := DeskMail{To: old.Mail, Workflow: old.Target, Ending: "has ended", Link: old.Link} // nothing more is available for an archived run
 		if e := d.root(old); e != nil {
 			result := Outcome(&d.View, e.ID())
 			if result == nil {
@@ -197,9 +205,9 @@ func (d *decision) lookAtDesk() error {
 			return err
 		}
 		row := *old
-		row.Notice = d.noticeID()
+		row.Notice = d.newNotificationID()
 		d.Put(&row)
-		d.Put(&state.Notice{ID: row.Notice, Workspace: row.Workspace, Alert: DeskAlert, CreatedAt: d.now, Content: content})
+		d.Put(&state.Notification{ID: row.Notice, Workspace: row.Workspace, Alert: DeskAlert, CreatedAt: d.now, Content: content})
 	}
 	return nil
 }

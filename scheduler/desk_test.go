@@ -42,12 +42,12 @@ func TestTheDeskSendsOneMailWhenARunHasEnded(t *testing.T) {
 	run := r.startAtDesk(colleague, r.workspace()).RunID
 	other := colleague
 	other.User = "bob"
-	r.refused(CodeNotFound, &Asked{other, &WishMail{Run: run, To: "bob@example.com"}})
+	r.refused(CodeNotFound, &Asked{other, &RequestMail{Run: run, To: "bob@example.com"}})
 	r.refused(CodeNotFound, &Asked{other, &StopAtDesk{Run: run}})
-	notices := func(to string) []*state.Notice {
-		r.ok(&Asked{colleague, &WishMail{Run: run, To: to}})
-		r.ok(&LookForAlerts{})
-		return slices.Collect(r.store.View().Notices())
+	notices := func(to string) []*state.Notification {
+		r.ok(&Asked{colleague, &RequestMail{Run: run, To: to}})
+		r.ok(&EvaluateAlerts{})
+		return slices.Collect(r.store.View().Notifications())
 	}
 	if early := notices("typo@example.com"); len(early) > 0 {
 		t.Fatal("there is a mail before the end")
@@ -65,14 +65,14 @@ func TestTheDeskForgetsOldRuns(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	wished := r.startAtDesk(colleague, w).RunID
-	r.ok(&Asked{colleague, &WishMail{Run: wished, To: "ann@example.com"}})
+	r.ok(&Asked{colleague, &RequestMail{Run: wished, To: "ann@example.com"}})
 	for range DeskRuns + 5 {
 		r.startAtDesk(colleague, w)
 	}
 	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != DeskRuns+1 || own[DeskRuns].Run != wished {
 		t.Errorf("%d runs are remembered", len(own))
 	}
-	r.now += DeskMemory
+	r.now += DeskRetention
 	r.startAtDesk(Unlimited("another"), w)
 	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != 1 {
 		t.Errorf("%d old runs are remembered", len(own))
@@ -97,20 +97,20 @@ func TestTheHoldersOfALinkShareALimitOfMails(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	wish := func(by Principal) *Asked {
-		return &Asked{by, &WishMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
+	request := func(by Principal) *Asked {
+		return &Asked{by, &RequestMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
 	}
 	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{Everywhere}}
-	for range deskMails {
+	for range maxDeskMails {
 		holder.Visitor += "x"
-		first := wish(holder)
+		first := request(holder)
 		r.ok(first)
 		r.ok(first) // which is no other mail
 	}
 	holder.Visitor = "new"
-	last := wish(holder)
+	last := request(holder)
 	r.refused(CodeRateLimited, last)
-	r.ok(wish(colleague))
+	r.ok(request(colleague))
 	r.now += mailWindow
 	r.ok(last)
 }

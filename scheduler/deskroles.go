@@ -10,12 +10,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// The roles of the desk say in their names what they are for. An older node knows no such role, and so allows nothing. In a field of its own, it
-// would overlook the restriction.
+// Desk roles encode their scope in the role name. An older node does not recognize such a role, and
+// so allows nothing. If the scope were a separate field, it would ignore the restriction.
 const (
-	// RoleDesk is what the requests of the desk need. The role desk:office,sales allows them for the workflows that are shared with one of these groups.
+	// RoleDesk is the permission that desk requests need. The role desk:office,sales allows them
+	// for the workflows that are shared with one of those groups.
 	RoleDesk = "desk"
-	// RoleLink begins the role link:MODULE/NAME, which allows them for one workflow.
+	// RoleLink is the prefix of the role link:MODULE/NAME, which allows desk requests for one
+	// workflow.
 	RoleLink = "link"
 )
 
@@ -24,7 +26,7 @@ var (
 	deskRoles = state.Format{Schema: 2, Release: "0.1.0", What: "a role of the desk"}
 )
 
-// allowed gives the needs that a role meets; none for a role that does not exist.
+// allowed returns the permissions of a role, or none if the role does not exist.
 func allowed(role string) []string {
 	if known := roles[role]; known != nil || !deskRole.MatchString(role) {
 		return known
@@ -32,10 +34,10 @@ func allowed(role string) []string {
 	return []string{RoleDesk}
 }
 
-// noRole says what to write instead of a role that does not exist.
+// noRole is the error message for a role that does not exist.
 const noRole = "there is no role %q: use read, submit, worker, operate or admin, or desk:GROUP for the workflows with share=\"GROUP\""
 
-// allowRole refuses a role of the desk while older nodes would not understand it.
+// allowRole refuses a desk role while older nodes would not support it.
 func (d *decision) allowRole(role string) error {
 	if !deskRole.MatchString(role) {
 		return nil
@@ -43,13 +45,14 @@ func (d *decision) allowRole(role string) error {
 	return d.allow(deskRoles)
 }
 
-// DeskOnly tells whether the principal may use the desk and nothing else.
+// DeskOnly reports whether the principal may use the desk and nothing else.
 func (p Principal) DeskOnly() bool { return p.Allows(RoleDesk) && !p.Allows(RoleRead) }
 
-// IsLink tells whether it is the holder of a link, of whom there may be many.
+// IsLink reports whether the principal is the holder of a link. A link may have many holders.
 func (p Principal) IsLink() bool { return strings.HasPrefix(p.Role, RoleLink+":") }
 
-// MayStart tells whether the role allows to start a workflow at the desk. share are the groups with which the workflow is shared.
+// MayStart reports whether the role allows starting a workflow at the desk. share lists the groups
+// with which the workflow is shared.
 func (p Principal) MayStart(module, target string, share []string) bool {
 	if groups, ok := strings.CutPrefix(p.Role, RoleDesk+":"); ok {
 		return slices.ContainsFunc(strings.Split(groups, ","), func(group string) bool { return slices.Contains(share, group) })
@@ -57,7 +60,8 @@ func (p Principal) MayStart(module, target string, share []string) bool {
 	return p.Role == RoleLink+":"+module+"/"+target || p.Allows(RoleSubmit)
 }
 
-// Owner is the same for all requests of one person, also after another login, and differs between the browsers in which a link was opened.
+// Owner returns an ID that is the same for all requests of one user, even across logins, and
+// differs between the browsers in which a link was opened.
 func (p Principal) Owner() string {
 	sum := sha256.Sum256([]byte(p.Issuer + "\n" + p.Visitor + "\n" + p.Creator()))
 	return hex.EncodeToString(sum[:16])

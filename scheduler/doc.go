@@ -1,2 +1,3 @@
-// Package scheduler decides everything that the mesh decides, as a pure function of the state, the requests and the time.
+// Package scheduler makes all of the mesh's decisions, as a pure function of the state, the
+// requests and the time.
 package scheduler

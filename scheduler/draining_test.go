@@ -46,7 +46,8 @@ func TestWhatADrainingSessionTakes(t *testing.T) {
 	}
 }
 
-// drainingCaller starts a run on S1, which then drains. Unless it is alone, S2 could take what the run calls.
+// drainingCaller starts a run on S1, which then drains. Unless it is alone, S2 could take what the
+// run calls.
 func (r *rig) drainingCaller(durable, alone bool) (root string) {
 	r.Helper()
 	r.tagged("S1", "", "")
@@ -102,7 +103,8 @@ func TestWhatADrainingSessionLeaves(t *testing.T) {
 	}
 }
 
-// The node waits for a durable workflow that another execution there waits for, so it also takes what that workflow calls.
+// The node waits for a durable workflow that another execution there waits for, so it also takes
+// what that workflow calls.
 func TestADrainingSessionTakesTheCallsOfACalledWorkflow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

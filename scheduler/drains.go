@@ -7,9 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// DrainNode keeps new work away from a node or worker, or lets it take work again. A repeat is harmless.
+// DrainNode keeps new work off a node or worker, or lets it accept work again. It is idempotent.
 type DrainNode struct {
-	// Node is its name or its id.
+	// Node is the machine's name or ID.
 	Node string
 	// Back ends the drain.
 	Back bool
@@ -36,7 +36,8 @@ func (r *DrainNode) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// putOpen writes a session whose agent is ready for work. It is open, unless its machine is drained.
+// putOpen writes a session whose agent is ready for work. It is open, unless its machine is
+// drained.
 func (d *decision) putOpen(s state.Session) {
 	s.State, s.Drained = state.SessionOpen, d.Drain(s.NodeName) != nil
 	if s.Drained {
@@ -45,7 +46,7 @@ func (d *decision) putOpen(s state.Session) {
 	d.Put(&s)
 }
 
-// machineNamed gives the name of the node or worker with a name or an id.
+// machineNamed returns the name of the node or worker with the given name or ID.
 func (d *decision) machineNamed(text string) (string, error) {
 	if d.Drain(text) != nil {
 		return text, nil // it may have left the mesh since
@@ -70,8 +71,9 @@ func (d *decision) machineNamed(text string) (string, error) {
 	return "", refuse(CodeNotFound, "there is no node or worker %q, only %s", text, strings.Join(slices.Compact(names), ", "))
 }
 
-// Busy gives the executions on the nodes and workers of a name that would hold up their stop. Durable executions that wait for others or for a person
-// do not: they go on elsewhere.
+// Busy returns the executions that would delay stopping the nodes and workers with the given name.
+// Durable executions that are waiting for others or for a person do not, because they resume
+// elsewhere.
 func (y *Why) Busy(name string) (busy []*state.Execution) {
 	for s := range y.view.Sessions() {
 		if s.NodeName != name || s.State == state.SessionLost {
@@ -92,12 +94,13 @@ func (y *Why) Busy(name string) (busy []*state.Execution) {
 	return busy
 }
 
-// drainedFor is the drained session that takes an execution because no other can run it, and because it runs one of its callers, however far above. Unlike
-// a stop, a drain has no time limit, and moves no durable workflow.
+// drainedFor returns the drained session that accepts an execution because no other session can run
+// it and it is running one of the execution's callers, direct or indirect. Unlike a stop, a drain
+// has no time limit and moves no durable workflow.
 func drainedFor(v *state.View, e *state.Execution) *state.Session {
-	for range v.Drains() { // mostly there are none
+	for range v.Drains() { // usually there are none
 		for caller := callerOf(v, e); caller != nil; caller = callerOf(v, caller) {
-			if s := v.Session(caller.Session); s != nil && s.Drained && s.Stays() && (caller.Result == nil || writesStreams(v, caller)) && onlyOne(v, s, e) {
+			if s := v.Session(caller.Session); s != nil && s.Drained && s.Stays() && (caller.Result == nil || writesStreams(v, caller)) && onlyEligible(v, s, e) {
 				return s
 			}
 		}
@@ -106,15 +109,17 @@ func drainedFor(v *state.View, e *state.Execution) *state.Session {
 	return nil
 }
 
-// leaving says why some sessions take no new work, as the end of a sentence about their nodes.
-func leaving(sessions []*state.Session) string {
+// drainingReason explains why the sessions accept no new work, as the end of a sentence about their
+// nodes.
+func drainingReason(sessions []*state.Session) string {
 	if i := slices.IndexFunc(sessions, (*state.Session).Stays); i >= 0 {
 		return "are drained: 'coflux nodes back " + sessions[i].NodeName + "' ends that"
 	}
 	return "are being stopped"
 }
 
-// awaitedRuns gives a test whether one of some sessions has an execution of a run, or of a run that has called it. It is nil if they have no executions.
+// awaitedRuns returns a predicate that reports whether one of the sessions has an execution of a
+// run, or of a run that called it. It returns nil if they have no executions.
 func (p *placer) awaitedRuns(sessions []*candidate) func(run string) bool {
 	known := map[string]bool{}
 	for _, c := range sessions {

@@ -47,7 +47,8 @@ func TestBackDoesNotOpenANodeThatStops(t *testing.T) {
 	}
 }
 
-// The agent of a drained node does not move durable workflows, so these have to get their calls. They do not count as busy while they wait.
+// The agent of a drained node does not move durable workflows, so these have to get their calls.
+// They do not count as busy while they wait.
 func TestADrainedNodeFinishesItsRuns(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{false, true} {

@@ -7,25 +7,27 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxLosses is how many attempts of a durable step may be lost in a row without one of them completing a step.
+// maxLosses is the number of consecutive attempts of a durable step that may be lost without any of
+// them completing a step.
 const maxLosses = 3
 
-// restarts reports whether another attempt follows if the execution is lost with its node or its process. The length of its
-// lease depends on the same answer.
+// restarts reports whether another attempt follows if the execution is lost with its node or its
+// process. The length of its lease depends on the same answer.
 func (d *decision) restarts(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
 	return !step.Once && (step.Durable || retriesLeft(step, e)) && !streamed(&d.View, e)
 }
 
-// unprotected reports whether nothing was said about what is to happen if the execution is lost.
+// unprotected reports whether the step specifies no policy for the loss of the execution.
 func (d *decision) unprotected(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
 	return !step.Once && !step.Durable && step.Retries == nil && !d.archived(e.Workspace)
 }
 
-// resume makes the attempt that follows one of a durable step that was lost with its node or process, in the same entry; nil
-// when none follows. It is no retry and counts as none: however often it happens, as long as steps are completed in between.
-// After maxLosses without, the loss becomes an error that says so, and what retries make of it is theirs.
+// resume creates, in the same log entry, the next attempt of a durable step that was lost with its
+// node or process. It returns nil if no attempt follows. A resume does not count as a retry and may
+// happen any number of times, as long as steps complete in between. After maxLosses losses without
+// progress, the loss becomes an error, to which the retry policy applies.
 func (d *decision) resume(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	if !result.Lost() || d.archived(e.Workspace) {
 		return nil, 0
@@ -46,7 +48,7 @@ func (d *decision) resume(e *state.Execution, result *state.Result) (next *state
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.Losses, next.Lap = e.Failures, losses, e.Lap
 	replays(e, next)
-	next.DeferKey = "" // it has begun: a newer call does not take its place
+	next.DeferKey = "" // already started, so a newer call does not supersede it
 	result.Retry = next.Attempt
 	return next, 0
 }
@@ -58,33 +60,35 @@ func lossReason(r *state.Result) string {
 	return r.Reason
 }
 
-// progressed tells whether a step that the execution called has come to a value while it was there.
+// progressed reports whether a step that e called has completed with a value since e was created.
 func (d *decision) progressed(e *state.Execution) bool {
-	came := func(id state.ExecutionID) bool {
+	succeeded := func(id state.ExecutionID) bool {
 		last := Last(&d.View, id)
 		return last != nil && last.Result != nil && last.Result.Type == state.ResultValue && last.CompletedAt >= e.CreatedAt
 	}
 	for s := range d.Children(e.ID()) {
-		if came(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}) {
+		if succeeded(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}) {
 			return true
 		}
 	}
 	for h := range d.Hits(e.ID()) {
-		if id, ok := state.ParseExecutionID(h.Execution); ok && came(id) {
+		if id, ok := state.ParseExecutionID(h.Execution); ok && succeeded(id) {
 			return true
 		}
 	}
 	return false
 }
 
-// durableKey names a call of a durable run: which step makes it, in which recurrence, and how many equal ones it has made
-// before. So a later attempt finds what an earlier one has called, in whatever order, and equal calls stay several.
+// durableKey returns the key of a call in a durable run. It covers the calling step, its
+// recurrence, and the number of equal calls that preceded this one. A later attempt therefore finds
+// the calls of an earlier one in any order, and equal calls remain distinct.
 func (d *decision) durableKey(parent *state.Execution, r *SubmitStep) string {
 	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.Lap) + " " + strconv.Itoa(r.Equal)
 	return argumentsKey(r.Module+":"+r.Target, version, Params{All: true}, d.byWriters(parent, r.Arguments))
 }
 
-// CallKey is equal for calls with equal targets and arguments: the agents count SubmitStep.Equal by it.
+// CallKey returns a key that is equal for calls with equal targets and arguments. Agents use it to
+// compute SubmitStep.Equal.
 func CallKey(r *SubmitStep) string {
 	return argumentsKey(r.Module+":"+r.Target, "", Params{All: true}, r.Arguments)
 }

@@ -163,7 +163,8 @@ func TestProgressOfAnEarlierAttempt(t *testing.T) {
 	}
 }
 
-// Losses are no failures: each retry has its own losses, and resumed attempts do not use up retries.
+// Losses are no failures: each retry has its own losses, and resumed attempts do not use up
+// retries.
 func TestDurableWithRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -184,7 +185,8 @@ func TestDurableWithRetries(t *testing.T) {
 	}
 }
 
-// A workflow that is called is durable by its own option: the run that it becomes, not its caller's.
+// A workflow that is called is durable by its own option: the run that it becomes, not its
+// caller's.
 func TestDurableCall(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -224,8 +226,8 @@ func TestDurableRecurrence(t *testing.T) {
 	}
 }
 
-// A handle that is passed on is the same one again, although the step that it names was retried meanwhile: the call that it is
-// passed to is found.
+// A handle that is passed on is the same one again, although the step that it names was retried
+// meanwhile: the call that it is passed to is found.
 func TestDurableHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -289,7 +291,8 @@ func TestDurableFindsAnOpenStepAfterManySuspensions(t *testing.T) {
 	}
 }
 
-// A durable run that has begun goes on where it stood, also if the same is called meanwhile; before its begin it may be deferred.
+// A durable run that has begun goes on where it stood, also if the same is called meanwhile; before
+// its begin it may be deferred.
 func TestDurableIsNotDeferredOnceItHasBegun(t *testing.T) {
 	t.Parallel()
 	later := func(q *SubmitRun) { q.Defer = &Params{All: true} }
@@ -322,7 +325,8 @@ func TestDurableIsNotDeferredOnceItHasBegun(t *testing.T) {
 	}
 }
 
-// TestTheTaskOfADurableRunIsCalledAgain loses the node that runs a task of a durable run, while the run's own node lives.
+// TestTheTaskOfADurableRunIsCalledAgain loses the node that runs a task of a durable run, while the
+// run's own node lives.
 func TestTheTaskOfADurableRunIsCalledAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -343,8 +347,8 @@ func TestTheTaskOfADurableRunIsCalledAgain(t *testing.T) {
 	}
 }
 
-// TestWhatMayRunOnlyOnceIsNotCalledAgain loses a task that says so: neither its run nor its retries call it again, nor does the
-// workflow when it is lost in turn.
+// TestWhatMayRunOnlyOnceIsNotCalledAgain loses a task that says so: neither its run nor its retries
+// call it again, nor does the workflow when it is lost in turn.
 func TestWhatMayRunOnlyOnceIsNotCalledAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

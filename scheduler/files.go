@@ -7,11 +7,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Nodes that were started with --repo have modules in their own files, which may differ while they are changed on one machine after the other
-// (RULES.md 9).
+// Nodes started with --repo load modules from local files, which may differ between nodes during a
+// rolling update (RULES.md 9).
 
-// filesFor gives the digest of the files that a new attempt best runs from: those of the attempt before it, or those from which its caller's node runs
-// the target. "" if that is not known, or if the code was deployed.
+// filesFor returns the digest of the preferred files for a new attempt: the files of the previous
+// attempt, or else the files from which the caller's node runs the target. It returns "" if they
+// are unknown or the code was deployed.
 func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
 	if e.Code != "" {
 		return ""
@@ -30,24 +31,25 @@ func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
 	}
 	files := on.FilesOf(e.Class())
 	if files == on.FilesOf(parent.Class()) {
-		return parent.Files // the node may have newer ones by now, which its process has not
+		return parent.Files // the node may have newer files than the parent's process
 	}
 	return files
 }
 
-// runsFrom notes from which files a session runs an execution, and whether its run began with others.
-func runsFrom(e *state.Execution, s *state.Session) {
+// recordFiles records the files from which s runs e, and whether the run started with different
+// files.
+func recordFiles(e *state.Execution, s *state.Session) {
 	if files := s.FilesOf(e.Class()); files != "" {
 		e.Files, e.OtherFiles = files, e.Files != "" && e.Files != files
 	}
 }
 
-// renew gives the current code to an execution that begins something new.
-func (d *decision) renew(e *state.Execution) {
+// useCurrentCode assigns the current code to an execution that starts new work.
+func (d *decision) useCurrentCode(e *state.Execution) {
 	e.Code, e.Files = d.CodeFor(e.Workspace, e.Module), ""
 }
 
-// hasFiles tells whether an agent has the files that an execution best runs from; it is true if any will do.
+// hasFiles reports whether the agent has the preferred files of e, or e has no preference.
 func (c *candidate) hasFiles(e *state.Execution) bool {
 	return e.Files == "" || c.session.FilesOf(e.Class()) == e.Files
 }

@@ -14,7 +14,8 @@ func (r *rig) has(session, files string) {
 	r.ready(session, r.workspace())
 }
 
-// While the files of nodes are changed one after the other, a run stays with those that it began with, as long as a node has them.
+// While the files of nodes are changed one after the other, a run stays with those that it began
+// with, as long as a node has them.
 func TestARunPrefersItsFiles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

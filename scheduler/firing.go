@@ -8,18 +8,20 @@ import (
 )
 
 const (
-	// onTime is how late a run may start without its due time counting as missed, milliseconds: the leader may have changed.
-	onTime = 60_000
-	// skippedMissed is why there is no run for a due time at which the mesh was down.
+	// maxLateness is how late a run may start, in milliseconds, before its due time counts as
+	// missed. It allows for a leader change.
+	maxLateness = 60_000
+	// skippedMissed is the skip reason for a due time at which the mesh was down.
 	skippedMissed = "missed"
-	// maxPast is the number of outcomes that a schedule remembers.
+	// maxPast is the number of outcomes that a schedule retains.
 	maxPast = 20
-	// maxScheduled is the number of runs that a schedule remembers as perhaps not over.
+	// maxScheduled is the number of possibly unfinished runs that a schedule tracks.
 	maxScheduled = 100
 )
 
-// schedules decides the due times that have come, and starts the runs that waited for others. Each due time is decided once: its outcome
-// and the next due time are one change (RULES.md 6).
+// schedules decides the due times that have been reached and starts runs that were waiting for
+// earlier runs. Each due time is decided once: its outcome and the next due time are written in one
+// change (RULES.md 6).
 func (b *batch) schedules() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
@@ -43,10 +45,10 @@ func (b *batch) schedules() {
 	}
 }
 
-// schedule makes a decision about a schedule. It is false if the batch is full. If the run cannot be started, the schedule is paused, so that it
-// does not hold up the others.
-func (b *batch) schedule(s *state.Schedule, how func(*firing) error) bool {
-	err := b.try(func(d *decision) error { return b.change(d, s, how) })
+// schedule makes a decision about a schedule. It returns false if the batch is full. If the run
+// cannot be started, the schedule is paused so that it does not block other schedules.
+func (b *batch) schedule(s *state.Schedule, apply func(*firing) error) bool {
+	err := b.try(func(d *decision) error { return b.change(d, s, apply) })
 	if err != nil && !errors.Is(err, state.ErrBatchFull) {
 		why := asError(err).Message
 		err = b.try(func(d *decision) error {
@@ -62,15 +64,16 @@ func (b *batch) schedule(s *state.Schedule, how func(*firing) error) bool {
 	return err == nil
 }
 
-// change calls how with a copy of the schedule, and writes the copy if it was changed. The schedules of archived workspaces are deleted instead.
-func (b *batch) change(d *decision, old *state.Schedule, how func(*firing) error) error {
+// change calls apply with a copy of the schedule and writes the copy if it changed. A schedule of
+// an archived workspace is deleted instead.
+func (b *batch) change(d *decision, old *state.Schedule, apply func(*firing) error) error {
 	if d.archived(old.Workspace) {
 		d.Delete(old)
 		return nil
 	}
 	f := d.firing(old)
 	f.soft = b.Soft
-	if err := how(f); err != nil || !f.changed {
+	if err := apply(f); err != nil || !f.changed {
 		return err
 	}
 	d.Put(&f.Schedule)
@@ -93,7 +96,7 @@ func (d *decision) firing(old *state.Schedule) *firing {
 	return f
 }
 
-// due decides the due time that has come, and with it all that were missed.
+// due decides the current due time and all missed due times.
 func (f *firing) due() error {
 	table, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
@@ -103,9 +106,9 @@ func (f *firing) due() error {
 	if !table.Known(at) || !table.Known(latest) && !table.Known(table.Latest(at, latest)) {
 		return refuse(CodeBadRequest, "%s", table.days.Ends)
 	}
-	late, all := latest-at > onTime, f.Plan.CatchUp == state.CatchUpAll
+	late, all := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
 	switch {
-	case f.started(at): // before log time was turned back
+	case f.started(at): // before log time moved backwards
 	case table.Free(at):
 		f.skip(at, 0, skippedFree)
 	case all && (late || len(f.Waiting) > 0):
@@ -115,7 +118,7 @@ func (f *firing) due() error {
 			f.skip(at, last, skippedMissed)
 			at = last
 		}
-		if latest-at > max(f.Plan.CatchUp, onTime) {
+		if latest-at > max(f.Plan.CatchUp, maxLateness) {
 			f.skip(at, 0, skippedMissed)
 		} else {
 			f.wait(at)
@@ -129,12 +132,12 @@ func (f *firing) due() error {
 	return nil
 }
 
-// started tells whether a run was started for a due time.
+// started reports whether a run was started for the due time.
 func (f *firing) started(at int64) bool {
 	return slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At == at && o.Run != "" })
 }
 
-// fire starts the run of a due time that has just come, unless the one before is not over.
+// fire starts the run for the current due time, unless the previous run has not finished.
 func (f *firing) fire(at int64) error {
 	busy := len(f.Waiting) > 0 || f.busy()
 	if !busy || f.Plan.Overlap == state.OverlapAllow {
@@ -165,14 +168,15 @@ func (f *firing) cancelRunOf(run, reason string) {
 	}
 }
 
-// startWaiting starts the run that waits, if nothing of those before it is alive. A single run that was missed need not wait where runs may
-// overlap; of all that were missed, there may be thousands.
+// startWaiting starts the first waiting run if no execution of the previous runs is alive. A single
+// missed run need not wait if overlap is allowed. When all missed runs are caught up they do wait,
+// because there may be thousands.
 func (f *firing) startWaiting() error {
 	if f.Plan.Each != nil {
 		return f.startEach()
 	}
-	beside := f.Plan.Overlap == state.OverlapAllow && f.Plan.CatchUp != state.CatchUpAll
-	if !beside && f.busy() {
+	overlap := f.Plan.Overlap == state.OverlapAllow && f.Plan.CatchUp != state.CatchUpAll
+	if !overlap && f.busy() {
 		return nil
 	}
 	at := f.Waiting[0]
@@ -189,11 +193,11 @@ func (f *firing) start(at int64) error {
 	if err != nil {
 		return err
 	}
-	f.note(state.Outcome{At: at, Run: run})
+	f.recordOutcome(state.Outcome{At: at, Run: run})
 	return nil
 }
 
-// run starts a run that is planned for a moment, 0 = for none.
+// run starts a run with the scheduled time at, or with no scheduled time if at is 0.
 func (f *firing) run(at int64, arguments []state.Value) (string, error) {
 	r := &SubmitRun{Workspace: f.Workspace, Module: f.Plan.Module, Target: f.Plan.Target, Arguments: arguments, At: at, Labels: f.Plan.Labels}
 	r.Requires, r.Priority = f.Plan.Requires, f.Plan.Priority
@@ -204,15 +208,16 @@ func (f *firing) run(at int64, arguments []state.Value) (string, error) {
 	return run, err
 }
 
-// skip notes that there is no run for a due time, or for all from it on that come before another one.
+// skip records that no run is started for the due time at or, if before is set, for all due times
+// in [at, before).
 func (f *firing) skip(at, before int64, why string) {
-	f.note(state.Outcome{At: at, Before: before, Skipped: why})
+	f.recordOutcome(state.Outcome{At: at, Before: before, Skipped: why})
 }
 
-func (f *firing) note(o state.Outcome) {
+func (f *firing) recordOutcome(o state.Outcome) {
 	o.DecidedAt = f.now
 	f.Past = append(f.Past, o)
-	early := 0 // that were started before log time was turned back
+	early := 0 // runs started before log time moved backwards
 	for _, o := range f.Past {
 		if o.At > f.now {
 			early++
@@ -225,7 +230,7 @@ func (f *firing) note(o state.Outcome) {
 	f.changed = true
 }
 
-// next sets the due time that follows one.
+// next advances the schedule to the due time that follows at.
 func (f *firing) next(table *Timetable, at int64, local string) {
 	f.Due, f.Local, f.changed = table.Following(at, local), "", true
 	if f.Due > 0 {
@@ -233,54 +238,58 @@ func (f *firing) next(table *Timetable, at int64, local string) {
 	}
 }
 
-// busy tells whether something of a run that the schedule has started may be alive or is yet to come. It forgets the others.
+// busy reports whether any run started by the schedule has an execution that is pending or may be
+// alive. It stops tracking the other runs.
 func (f *firing) busy() bool {
 	f.Runs = slices.DeleteFunc(f.Runs, func(run string) bool { return !f.alive(run) })
 	return len(f.Runs) > 0
 }
 
 func (f *firing) alive(run string) bool {
-	return f.some(run, func(e *state.Execution) bool {
+	return f.anyExecution(run, func(e *state.Execution) bool {
 		return e.Result == nil || e.Session != "" && !gone(&f.View, f.soft, e)
 	})
 }
 
-// unfinished tells whether an execution of these runs has no result. If all have one, only processes may be alive for a moment, or for
-// as long as it is not known that they ended with their node.
+// unfinished reports whether any execution of the tracked runs has no result. If all have one, only
+// their processes may still be alive: briefly, or until they are known to have ended with their
+// node.
 func (f *firing) unfinished() bool {
 	return slices.ContainsFunc(f.Runs, func(run string) bool {
-		return f.some(run, func(e *state.Execution) bool { return e.Result == nil })
+		return f.anyExecution(run, func(e *state.Execution) bool { return e.Result == nil })
 	})
 }
 
-// some tells whether an execution of a run, or of a run that it has called, is one of those that are looked for.
-func (f *firing) some(run string, wanted func(*state.Execution) bool) bool {
+// anyExecution reports whether wanted is true for any execution of the run, or of a run that it
+// called.
+func (f *firing) anyExecution(run string, wanted func(*state.Execution) bool) bool {
 	for e := range f.RunExecutions(run, 0) {
 		if wanted(e) {
 			return true
 		}
-		if root := f.spawned(e); root != nil && f.some(root.Run, wanted) {
+		if root := f.spawned(e); root != nil && f.anyExecution(root.Run, wanted) {
 			return true
 		}
 	}
 	return false
 }
 
-// cancelOutdated cancels the runs of the schedule that wait for something that no node has, and that would not wait for it if they began now: the code or
-// the schedule was probably wrong, and was changed.
-func (f *firing) cancelOutdated() (some bool) {
+// cancelOutdated cancels the schedule's runs that are waiting for a requirement that no node meets,
+// and that would not wait for it if they started now. The code or the schedule was probably wrong
+// and has since been changed.
+func (f *firing) cancelOutdated() (cancelled bool) {
 	for _, run := range f.Runs {
 		if f.outdated(run) {
 			f.cancelRunOf(run, "it waited for something that no node had. Its code or its schedule was changed meanwhile, and the next run is due")
-			some = true
+			cancelled = true
 		}
 	}
-	return some
+	return cancelled
 }
 
 func (f *firing) outdated(run string) bool {
 	why, root := NewWhy(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
-	if Outcome(&f.View, root) == nil { // mostly something runs, and then a look at a part of the run is enough
+	if Outcome(&f.View, root) == nil { // usually something is running, so checking part of the run suffices
 		if waits, _ := why.Stranded(root.String()); waits == nil {
 			return false
 		}
@@ -292,15 +301,16 @@ func (f *firing) outdated(run string) bool {
 		}
 	}
 	waits, _ := why.Stranded(ids...)
-	if waits == nil || f.now-waitsSince(waits) < onTime || unmet(&f.View, waits.Class()) == "" {
-		return false // with nodes that do not serve it at all, something else may be wrong
+	if waits == nil || f.now-waitsSince(waits) < maxLateness || unmet(&f.View, waits.Class()) == "" {
+		return false // if nodes do not serve the target at all, the cause may be different
 	}
 	now := f.options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)
 	return f.hasNewCode(waits) && !f.stillLacks(waits.Class()) || now.Requires.Text() != f.Run(run).Requires.Text()
 }
 
-// stillLacks tells whether a target also needs something that no node has in the code that is current now. Then the next run would wait as well, and
-// what this one has done already would be lost for nothing.
+// stillLacks reports whether the current code of a target also has a requirement that no node
+// meets. If so, the next run would wait too, and cancelling this run would waste its completed
+// work.
 func (f *firing) stillLacks(c state.Class) bool {
 	c = c.Untagged()
 	c.Code = f.CodeFor(c.Workspace, c.Module)
@@ -315,7 +325,7 @@ func (f *firing) stillLacks(c state.Class) bool {
 	return false
 }
 
-// hasNewCode tells whether an execution that waits would have other code if its run began now.
+// hasNewCode reports whether a waiting execution would use different code if its run started now.
 func (f *firing) hasNewCode(e *state.Execution) bool {
 	if e.Code != f.CodeFor(e.Workspace, e.Module) {
 		return true

@@ -10,22 +10,24 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A call may need a name that contains the value of an argument, and the limit of that name may be full. Such a call moves, once, into a class
-// of its own behind the name, so that a backlog of 100,000 calls costs one look. The gate of the name says from when on it may have room,
-// and under which limits that was found. Until then, or until the limits change, placement does not look at the name. A name that was
-// served goes behind the others that have room.
+// A call may be subject to a limit whose name contains an argument value. If that limit is full,
+// the call moves, once, into a separate class behind the name, so that a backlog of 100,000 calls
+// costs a single check. The name's gate records the earliest time at which it may have capacity,
+// and the limits under which that time was computed. Placement skips the name until that time or
+// until the limits change. A name that was served moves behind the other names that have capacity.
 
-// maxGates is how many names of a target are opened in one batch, and how many gates are changed.
+// maxGates is the maximum number of names opened per target, and of gates changed, in one batch.
 const maxGates = 200
 
-// under stands for the limits of a workspace: with others, every gate is looked at again.
-func (l *Limits) under(workspace string) int64 {
-	if sum, known := l.unders[workspace]; known {
+// fingerprint returns a hash of the limits of a workspace. When it changes, every gate is checked
+// again.
+func (l *Limits) fingerprint(workspace string) int64 {
+	if sum, known := l.fingerprints[workspace]; known {
 		return sum
 	}
 	sum := uint64(0)
-	add := func(kind, name string, most int, rate *state.Rate) {
-		sum ^= xxhash.Sum64String(fmt.Sprint(kind, most, " ", RateText(rate), " ", name))
+	add := func(kind, name string, maxRunning int, rate *state.Rate) {
+		sum ^= xxhash.Sum64String(fmt.Sprint(kind, maxRunning, " ", FormatRate(rate), " ", name))
 	}
 	for _, d := range l.declared[workspace] {
 		add("declared ", d.Name, d.Most, d.Rate)
@@ -33,28 +35,28 @@ func (l *Limits) under(workspace string) int64 {
 	for s := range l.view.Limits(workspace) {
 		add("set ", s.Name, s.Most, s.Rate)
 	}
-	l.unders[workspace] = int64(sum >> 2)
-	return l.unders[workspace]
+	l.fingerprints[workspace] = int64(sum >> 2)
+	return l.fingerprints[workspace]
 }
 
-// gate is the one behind which executions of a target wait for a name.
+// gate returns the gate behind which executions of a target wait for the named limit.
 func (l *Limits) gate(c state.Class, name string) *state.Gate {
-	g := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name, Under: l.under(c.Workspace)}
+	g := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name, Under: l.fingerprint(c.Workspace)}
 	if g.Opens = max(l.Opens(c.Workspace, name), l.now); l.Bound(c.Workspace, name).Most == 0 {
-		g.Opens = math.MaxInt64 // only other limits change that
+		g.Opens = math.MaxInt64 // until the limits change
 	}
 	return g
 }
 
-// opensAt notes when a rate has room again.
+// opensAt records the time at which a rate limit has capacity again.
 func (l *Limits) opensAt(at int64) {
 	if at < math.MaxInt64 && (l.reopens == 0 || at < l.reopens) {
 		l.reopens = at
 	}
 }
 
-// standBehind puts an execution behind a name until its limit is no longer full.
-func (d *decision) standBehind(e *state.Execution, gate *state.Gate) error {
+// waitAtGate queues an execution behind a gate until the gate's limit is no longer full.
+func (d *decision) waitAtGate(e *state.Execution, gate *state.Gate) error {
 	waits := *e
 	waits.Behind = gate.Name
 	d.Put(&waits)
@@ -64,7 +66,8 @@ func (d *decision) standBehind(e *state.Execution, gate *state.Gate) error {
 	return nil
 }
 
-// openGates adds what waits behind names that may have room. Where nothing of a target can be placed, its names are not looked at.
+// openGates adds the executions that wait behind limits that may have capacity. It skips the gates
+// of a target if none of its executions can be placed.
 func (p *placer) openGates() {
 	for c := range p.view.Gated() {
 		_, open := slices.BinarySearch(p.open, c.Workspace)
@@ -73,7 +76,7 @@ func (p *placer) openGates() {
 			continue
 		}
 		n := 0
-		for g := range p.view.DueGates(c, p.limits.under(c.Workspace), p.now, p.limits.opensAt) {
+		for g := range p.view.DueGates(c, p.limits.fingerprint(c.Workspace), p.now, p.limits.opensAt) {
 			if n == maxGates {
 				p.gated = true
 				break
@@ -89,7 +92,8 @@ func (p *placer) openGates() {
 	}
 }
 
-// openGate tells whether something behind a gate may be placed. If not, the gate is changed or removed.
+// openGate reports whether an execution behind the gate may be placed. If not, it updates or
+// removes the gate.
 func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	waits := false
 	for behind := range p.view.Behind(c, g.Name) {
@@ -110,7 +114,8 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	return opened
 }
 
-// makeGates makes those of a target that the state of an earlier version lacks. The first is made last: where it is, all are.
+// makeGates creates the gates of a target that are missing from state written by an earlier
+// version. The first gate is created last, so its presence implies that all exist.
 func (p *placer) makeGates(first state.Class) {
 	gateOf := func(c state.Class) *state.Gate {
 		return &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: c.Behind}
@@ -126,7 +131,8 @@ func (p *placer) makeGates(first state.Class) {
 	p.gates, p.more = append(p.gates, missing...), true
 }
 
-// add lets the executions of a class take part. Sessions that drain take few of them, so those are looked for behind others.
+// add adds the executions of a class to the placement. Draining sessions accept only a few of them,
+// so the queue is searched past its head for those.
 func (p *placer) add(c state.Class, fit []*candidate) {
 	queue := p.view.Queue(c)
 	if slices.ContainsFunc(fit, (*candidate).drains) {

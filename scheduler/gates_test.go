@@ -39,7 +39,8 @@ func (r *rig) gates() (n int) {
 	return n
 }
 
-// Names without room cost nothing, however many there are. When their limits change, all that wait behind them start.
+// Names without room cost nothing, however many there are. When their limits change, all that wait
+// behind them start.
 func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it counts allocations
 	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
 	step := func(customers int) float64 {
@@ -160,7 +161,8 @@ func TestNamesTakeTurns(t *testing.T) {
 	}
 }
 
-// After a change of limits every name is looked at again, but not all in one batch, before which nothing could start.
+// After a change of limits every name is looked at again, but not all in one batch, before which
+// nothing could start.
 func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
 	t.Parallel()
 	customer := rated("customer:{id}", 1, 3_600_000)

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// History is what an attempt of a step in a durable run replays. DESIGN.md has the rules.
+// History is what an attempt of a step in a durable run replays. See DESIGN.md for the rules.
 type History struct {
 	// Observations are in the order in which they were made.
 	Observations []state.Observation `codec:"o,omitempty"`
@@ -24,7 +24,7 @@ type History struct {
 	Forgotten string `codec:"f,omitempty"`
 	// Suspensions is how many attempts in a row have called suspend() without making a new call.
 	Suspensions int `codec:"u,omitempty"`
-	// Unavailable says why nothing can be recorded in this mesh, "" if it can.
+	// Unavailable is the reason why this mesh cannot record observations, or "" if it can.
 	Unavailable string `codec:"x,omitempty"`
 }
 
@@ -44,7 +44,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 		return nil
 	}
 	if v.Schema() < historyFormat.Schema {
-		if late := behind(v, historyFormat.Schema); len(late) > 0 {
+		if late := outdatedNodes(v, historyFormat.Schema); len(late) > 0 {
 			return &History{Unavailable: upgradeNeeded(historyFormat.What, historyFormat.Release, late).Message}
 		}
 	}
@@ -90,24 +90,25 @@ func (c placedCall) first() string {
 	return state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()
 }
 
-// replay works out a history by going through the attempts of a step in order.
+// replay computes a history by going through the attempts of a step in order.
 type replay struct {
 	v        *state.View
 	strict   bool
 	workflow bool // the step is the root of its run
 	observed []placedObservation
 	done     []state.Observation // completed turns stay, like the checkpoints that completed them
-	// turn has the done and skip records since the latest ObservedTurn, and undone those of an ObservedUndo.
+	// turn holds the done and skip records since the latest ObservedTurn. undone holds the records
+	// reverted by an ObservedUndo.
 	turn, undone []placedObservation
 	skipped      map[int64]bool
 	skippedBy    map[int64]string // the checkpoints
 	lastID       int64
-	calls        []placedCall // that the next attempt is expected to repeat
+	calls        []placedCall // calls that the next attempt should repeat
 	effects      []position   // of all calls and prompts, in order
 	forgotten    string
 	suspensions  int
-	// asOf is when the attempt began that is being worked out. What has happened since must not
-	// change what it replayed.
+	// asOf is the start time of the attempt whose history is being computed. Later events must not
+	// change what that attempt replayed.
 	asOf int64
 }
 
@@ -201,7 +202,7 @@ func (r *replay) callsBefore(at position) int {
 	return n
 }
 
-// restart applies what is forgotten between two attempts.
+// restart discards the history that does not carry over from one attempt to the next.
 func (r *replay) restart(before, next *state.Execution) {
 	r.forgotten, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
 	defer func() { r.asOf = math.MaxInt64 }()
@@ -279,13 +280,14 @@ func (r *replay) retry(keep, timeout bool) {
 		r.effects = r.effects[:n]
 		r.observed = r.observed[:cut]
 	}
-	// A timeout or a time on which no call depends would only make the next attempt fail in the same way.
-	// A task also sleeps again, but a workflow need not wait for days once more.
+	// Replaying a timeout or a time on which no call depends would only make the next attempt fail
+	// in the same way. A task also repeats its sleeps, but a workflow need not wait for days again.
 	r.forget(func(o placedObservation) bool {
 		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow
 		return !r.influenced(o) && (timed || o.Kind == state.ObservedSleep && !r.workflow)
 	})
-	// Failed calls and those without a memo key are made again, and their handles are new arguments.
+	// Failed calls and those without a memo key are made again, and their handles are new
+	// arguments.
 	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool {
 		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.first())
 	})
@@ -329,7 +331,7 @@ func (r *replay) influenced(o placedObservation) bool {
 	return len(r.effects) > 0 && r.effects[len(r.effects)-1].compare(o.at) >= 0
 }
 
-// describe says which failure an observation is about, and what was called after it.
+// describe returns a description of the failure in an observation and of the calls made after it.
 func (r *replay) describe(o placedObservation) string {
 	text := "the stream " + o.Key
 	if _, stream := state.ParseStreamID(o.Key); !stream {
@@ -351,7 +353,7 @@ func (r *replay) describe(o placedObservation) string {
 		later[c.Target]++
 	}
 	if len(later) > 0 {
-		text += " to call " + namesText(later)
+		text += " to call " + formatCounts(later)
 	}
 	return text
 }

@@ -9,24 +9,28 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Bounds of a question.
+// Size limits of a prompt.
 const (
 	maxInputText        = 128 << 10 // bytes of template, schema, initial answer, title, key and labels together
 	maxPlaceholders     = 100
-	maxPlaceholderBytes = 256 << 10 // as sizeOf counts them: the whole is written again with its response
+	maxPlaceholderBytes = 256 << 10 // as counted by sizeOf; the whole input is rewritten with its response
 )
 
-// SubmitInput is a question to a person that a running execution asks. Schema and Initial were checked where it came in.
+// SubmitInput requests human input on behalf of a running execution. Schema and Initial were
+// validated when the request was received.
 type SubmitInput struct {
 	// Session is the fencing token of the agent that runs Execution.
 	Session, Execution string
-	// Number of the request among those of Execution, from 1: a repeat is recognised by it.
+	// Number is the sequence number of the request within Execution, from 1. It identifies
+	// duplicates.
 	Number int64
-	// Key finds an equal question of the run instead of making a new one. "" = always a new input.
+	// Key identifies an equal input of the run, which is reused. If it is empty, a new input is
+	// always created.
 	Key string
-	// FormerKey is what Key was in the first format of stored data, if that is another one. An older leader ignores it.
+	// FormerKey is the value of Key in the first storage format, if that differs. An older leader
+	// ignores it.
 	FormerKey string `codec:",omitempty"`
-	// Alias is what Key would be with the canonical keys of the placeholders; "" if they have none.
+	// Alias is Key computed from the canonical keys of the placeholders, or "" if they have none.
 	Alias string `codec:",omitempty"`
 	// Ordinal is set for a question whose answer is not shared: it is the n-th with this Key that
 	// Execution asks, from 1. Only other attempts of the same step and recurrence find it.
@@ -55,7 +59,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if in := d.InputByCause(by.ID(), r.Number); in != nil {
-		return Answer{InputID: in.ID().String()}, nil // a repeat: fencing first, so that the dead learn nothing either
+		return Answer{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no answer
 	}
 	if h := d.Hit(by.ID(), r.Number); h != nil {
 		return Answer{InputID: h.Input}, nil
@@ -80,13 +84,13 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, by.Step, by.Lap, r.Ordinal)
 	}
 	alias := d.inputAlias(by, r)
-	found := d.asked(by, key, d.InputByKey)
+	found := d.findInput(by, key, d.InputByKey)
 	former := found == nil && r.Ordinal == 0
 	if former {
-		found = cmp.Or(d.asked(by, r.FormerKey, d.InputByKey), d.asked(by, alias, d.InputByAlias))
+		found = cmp.Or(d.findInput(by, r.FormerKey, d.InputByKey), d.findInput(by, alias, d.InputByAlias))
 	}
 	if found != nil {
-		if !former && !r.asks(found, placeholders) {
+		if !former && !r.matches(found, placeholders) {
 			return Answer{}, refuse(CodeInputMismatch, "the run has another question under the key %q, input %s: template, placeholders, schema or requires differ",
 				r.Key, found.ID())
 		}
@@ -155,8 +159,9 @@ func valuesOf(placeholders []state.Placeholder) []state.Value {
 	return values
 }
 
-// asked finds the input of the run with the key in the workspace of the execution or the nearest that it inherits from.
-func (d *decision) asked(by *state.Execution, key string, find func(run, workspace, key string) *state.Input) *state.Input {
+// findInput returns the run's input with the given key, from the execution's workspace or the
+// nearest workspace that it inherits from.
+func (d *decision) findInput(by *state.Execution, key string, find func(run, workspace, key string) *state.Input) *state.Input {
 	if key == "" {
 		return nil
 	}
@@ -168,8 +173,9 @@ func (d *decision) asked(by *state.Execution, key string, find func(run, workspa
 	return nil
 }
 
-// asks tells whether an input asks the same. Title, actions and the initial answer may differ: the first ones stay.
-func (r *SubmitInput) asks(in *state.Input, placeholders []state.Placeholder) bool {
+// matches reports whether in asks the same question as r. The title, actions and initial answer may
+// differ; the first ones are kept.
+func (r *SubmitInput) matches(in *state.Input, placeholders []state.Placeholder) bool {
 	return in.Template == r.Template && in.Schema == r.Schema && in.Requires.Text() == r.Requires.Text() &&
 		equalPlaceholders(in.Placeholders, placeholders)
 }
@@ -181,10 +187,10 @@ func equalPlaceholders(a, b []state.Placeholder) bool {
 	})
 }
 
-// RespondInput answers an open input, asked from outside. The value was checked against the schema where it came in: that
-// never changes.
+// RespondInput is an external request that answers an open input. The value was validated on
+// receipt against the schema, which never changes.
 type RespondInput struct {
-	// RequestID is a ULID: a repeat with the same one is accepted again.
+	// RequestID is a ULID. A duplicate request with the same ID is accepted again.
 	RequestID string
 	Input     string
 	Value     state.Value
@@ -196,7 +202,7 @@ func (r *RespondInput) decide(d *decision) (Answer, error) {
 	return d.respond(r.RequestID, r.Input, &state.Response{Type: state.ResponseValue, Value: &value})
 }
 
-// DismissInput ends an open input without an answer, asked from outside.
+// DismissInput is an external request that closes an open input without an answer.
 type DismissInput struct {
 	RequestID, Input string // as in RespondInput
 }
@@ -205,11 +211,12 @@ func (r *DismissInput) decide(d *decision) (Answer, error) {
 	return d.respond(r.RequestID, r.Input, &state.Response{Type: state.ResponseDismissed})
 }
 
-// respond ends an input on a request from outside, which is remembered in the response itself (RULES.md 2).
+// respond closes an input for an external request. The request ID is stored in the response itself
+// (RULES.md 2).
 func (d *decision) respond(requestID, input string, response *state.Response) (Answer, error) {
 	id, ok := state.ParseInputID(input)
 	if p := d.Packed(id.Run); p != nil {
-		if err := d.present(p.Workspace, id.Run); err != nil {
+		if err := d.requireUnpacked(p.Workspace, id.Run); err != nil {
 			return Answer{}, err
 		}
 	}
@@ -236,7 +243,7 @@ func alreadyResponded(in *state.Input) *Error {
 	return refuse(CodeAlreadyResponded, "input %s %s already", in.ID(), how)
 }
 
-// endInput records the one response of an input.
+// endInput records the input's only response.
 func (d *decision) endInput(in *state.Input, response *state.Response) {
 	done := *in
 	response.CreatedAt = d.now
@@ -246,7 +253,7 @@ func (d *decision) endInput(in *state.Input, response *state.Response) {
 	d.wakeInput(in.ID())
 }
 
-// cancelInput takes a question back; false when the handle is not the id of an input.
+// cancelInput cancels an input. It returns false if handle is not an input ID.
 func (d *decision) cancelInput(by *state.Execution, handle string) bool {
 	if _, ok := state.ParseInputID(handle); !ok {
 		return false
@@ -257,7 +264,8 @@ func (d *decision) cancelInput(by *state.Execution, handle string) bool {
 	return true
 }
 
-// VisibleInput gives an input as seen from a workspace: nil for one that is unknown or belongs to another project.
+// VisibleInput returns an input as seen from a workspace, or nil if it is unknown or belongs to
+// another project.
 func VisibleInput(v *state.View, workspace, input string) *state.Input {
 	id, ok := state.ParseInputID(input)
 	if !ok {
@@ -270,9 +278,10 @@ func VisibleInput(v *state.View, workspace, input string) *state.Input {
 	return in
 }
 
-// Awaited tells whether an execution that is not over, nor those that follow it, has asked for the input through select.
+// Awaited reports whether an execution has waited for the input through select, and it or one of
+// its later attempts is unfinished.
 func Awaited(v *state.View, id state.InputID) bool {
-	seen := map[state.ExecutionID]bool{} // attempts follow each other: each is passed once
+	seen := map[state.ExecutionID]bool{} // attempts form chains; visit each once
 	for d := range v.InputWaits(id) {
 		by, _ := state.ParseExecutionID(d.Execution)
 		for e := v.Execution(by); e != nil && !seen[e.ID()]; {

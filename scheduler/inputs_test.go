@@ -52,7 +52,8 @@ func TestInputsAreNumberedAndARepeatIsRecognised(t *testing.T) {
 	}
 }
 
-// A durable run that asked in the first format of stored data, where the key of a question was another one, does not ask again.
+// A durable run that asked in the first format of stored data, where the key of a question was
+// another one, does not ask again.
 func TestAQuestionIsFoundUnderItsFormerKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -312,7 +313,8 @@ func TestTheLargestInputThatIsAcceptedCanBeAnswered(t *testing.T) {
 	r.ok(&RespondInput{RequestID: ulidAt(r.now), Input: input, Value: state.Value{Data: make([]byte, 4<<10)}})
 }
 
-// Whether an input is awaited costs as much as there are attempts that asked for it, not as much as there are pairs of them.
+// Whether an input is awaited costs as much as there are attempts that asked for it, not as much as
+// there are pairs of them.
 func TestAwaitedIsLinear(t *testing.T) { // counts allocations, so not beside others
 	costs := map[int]float64{}
 	for _, many := range []int{50, 400} {

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// AddIssuer makes the mesh accept the tokens of an OpenID provider. A repeat changes nothing.
+// AddIssuer makes the mesh accept the tokens of an OpenID provider. It is idempotent.
 type AddIssuer struct {
 	URL, Project, ClientID string
 	Audiences              []string
@@ -19,7 +19,8 @@ type AddIssuer struct {
 	Fixed                  bool
 }
 
-// maxGrants is how many grants an issuer may have, and maxIssuers how many issuers there may be.
+// maxGrants is the maximum number of grants per issuer, and maxIssuers the maximum number of
+// issuers.
 const maxGrants, maxIssuers = 100, 20
 
 func (r *AddIssuer) decide(d *decision) (Answer, error) {
@@ -32,7 +33,7 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 		}
 	}
 	if old := d.IssuerByURL(r.URL); old != nil {
-		if r.made(old) {
+		if r.matches(old) {
 			return Answer{}, nil
 		}
 		e := refuse(CodeBadRequest, "the mesh accepts tokens of %s already", r.URL)
@@ -47,50 +48,52 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// made tells whether an issuer is what the request asks for. Keys count only if a person gave them, because a provider changes its own.
-func (r *AddIssuer) made(i *state.Issuer) bool {
+// matches reports whether i is the issuer that r describes. Keys are compared only if a user
+// supplied them, because a provider rotates its own keys.
+func (r *AddIssuer) matches(i *state.Issuer) bool {
 	return i.Project == r.Project && i.ClientID == r.ClientID && bytes.Equal(i.ClientSecret, r.ClientSecret) && slices.Equal(i.Audiences, r.Audiences) &&
 		reflect.DeepEqual(i.Grants, r.Grants) && i.Fixed == r.Fixed && (!r.Fixed || bytes.Equal(i.Keys, r.Keys))
 }
 
 func (r *AddIssuer) check() error {
-	wrong := func(field, format string, args ...any) error {
+	invalid := func(field, format string, args ...any) error {
 		e := refuse(CodeBadRequest, format, args...)
 		e.Details = map[string]string{field: "invalid"}
 		return e
 	}
 	switch {
 	case len(r.Audiences) == 0 && r.ClientID == "":
-		return wrong("audiences", "say which tokens are meant for this mesh: the audience for which the provider makes them, or the client id with which people log in on the page")
+		return invalid("audiences", "say which tokens are meant for this mesh: the audience for which the provider makes them, or the client id with which people log in on the page")
 	case len(r.Audiences) > maxPatterns || slices.Contains(r.Audiences, ""):
-		return wrong("audiences", "an issuer has at most %d audiences, and none of them is empty", maxPatterns)
+		return invalid("audiences", "an issuer has at most %d audiences, and none of them is empty", maxPatterns)
 	case len(r.Grants) == 0 || len(r.Grants) > maxGrants:
-		return wrong("grants", "say what the users of the provider may do, with 1 to %d grants", maxGrants)
+		return invalid("grants", "say what the users of the provider may do, with 1 to %d grants", maxGrants)
 	}
 	for _, g := range r.Grants {
 		if allowed(g.Role) == nil || (Principal{Role: g.Role}).IsLink() {
-			return wrong("grants", noRole, g.Role)
+			return invalid("grants", noRole, g.Role)
 		}
 		if len(g.Workspaces) == 0 || len(g.Workspaces) > maxPatterns {
-			return wrong("grants", "a grant is for 1 to %d patterns of workspaces", maxPatterns)
+			return invalid("grants", "a grant is for 1 to %d patterns of workspaces", maxPatterns)
 		}
 		for _, p := range g.Workspaces {
 			if _, claimed := claimOf(p); !claimed && !validPattern(p) {
-				return wrong("grants", "%q is no pattern of workspaces: write NAME for one, PREFIX/* for those below a prefix, * for all, {CLAIM} for those that a claim lists", p)
+				return invalid("grants", "%q is no pattern of workspaces: write NAME for one, PREFIX/* for those below a prefix, * for all, {CLAIM} for those that a claim lists", p)
 			}
 		}
 	}
 	return nil
 }
 
-// claimOf is the claim that lists the workspaces of a grant: {CLAIM}.
+// claimOf returns the claim named by a workspace pattern of the form {CLAIM}, which lists the
+// workspaces of a grant.
 func claimOf(pattern string) (claim string, ok bool) {
 	inner, begins := strings.CutPrefix(pattern, "{")
 	claim, ends := strings.CutSuffix(inner, "}")
 	return claim, begins && ends && claim != ""
 }
 
-// RemoveIssuer ends the access of all that an issuer has vouched for. A repeat is harmless.
+// RemoveIssuer revokes the access of all users that an issuer has authenticated. It is idempotent.
 type RemoveIssuer struct {
 	URL string
 }
@@ -100,21 +103,22 @@ func (r *RemoveIssuer) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, nil
 	}
-	d.forgetLogins(func(t *state.Token) bool { return t.Issuer == old.ID })
+	d.deleteLogins(func(t *state.Token) bool { return t.Issuer == old.ID })
 	d.Delete(old)
 	return Answer{}, nil
 }
 
-// forgetLogins deletes the tokens of people who had logged in with an issuer.
-func (d *decision) forgetLogins(which func(*state.Token) bool) {
+// deleteLogins deletes the matching tokens of users who logged in through an issuer.
+func (d *decision) deleteLogins(match func(*state.Token) bool) {
 	for t := range d.Tokens() {
-		if t.Issuer != "" && which(t) {
+		if t.Issuer != "" && match(t) {
 			d.Delete(t)
 		}
 	}
 }
 
-// RenewIssuerKeys keeps the keys that an issuer has now, for all nodes and for times when it cannot be reached.
+// RenewIssuerKeys stores an issuer's current keys, so that all nodes have them even when the issuer
+// is unreachable.
 type RenewIssuerKeys struct {
 	Issuer string
 	Keys   []byte
@@ -131,8 +135,9 @@ func (r *RenewIssuerKeys) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// Recognise gives the principal that an issuer vouches for. claims gives the values of a claim, and whether there is one.
-func Recognise(i *state.Issuer, user, name string, claims func(string) (values []string, there bool)) (Principal, error) {
+// PrincipalFromClaims returns the principal for a user authenticated by an issuer. claims returns
+// the values of a claim and whether the claim is present.
+func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string) (values []string, there bool)) (Principal, error) {
 	p := Principal{Issuer: i.ID, User: user, Name: name, Project: i.Project}
 	for _, g := range i.Grants {
 		if values, _ := claims(g.Claim); g.Claim != "" && !slices.Contains(values, g.Value) {
@@ -145,11 +150,11 @@ func Recognise(i *state.Issuer, user, name string, claims func(string) (values [
 				p.Workspaces, fits = append(p.Workspaces, pattern), true
 				continue
 			}
-			listed, there := claims(claim)
-			p.Workspaces, fits = append(p.Workspaces, listed...), fits || there
+			listed, present := claims(claim)
+			p.Workspaces, fits = append(p.Workspaces, listed...), fits || present
 		}
 		if !fits {
-			continue // the token has no such claim: another grant may say what that means
+			continue // the token lacks the claim; another grant may cover that case
 		}
 		if p.Workspaces = slices.DeleteFunc(p.Workspaces, func(w string) bool { return !validPattern(w) }); len(p.Workspaces) == 0 {
 			break

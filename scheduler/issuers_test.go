@@ -6,7 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestIssuers: a repeat changes nothing, and logins end with their issuer, or when they have expired.
+// TestIssuers: a repeat changes nothing, and logins end with their issuer, or when they have
+// expired.
 func TestIssuers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

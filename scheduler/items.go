@@ -16,7 +16,7 @@ import (
 // call needs no schema number.
 const TypeItem state.TargetType = "item"
 
-// ItemCall says that a call is made for an item of a map that was in a batch before.
+// ItemCall marks a call for a map item that was previously part of a batch.
 type ItemCall struct {
 	// Batch is the execution that the caller got for the batch.
 	Batch string
@@ -24,7 +24,8 @@ type ItemCall struct {
 	Index int
 	// Failure is how the item ended in the batch. It is nil for a retry, which always runs.
 	Failure *state.Result `codec:",omitempty"`
-	// Unrecorded asks for no step while the failure stands. The answer then names the batch.
+	// Unrecorded requests that no step be created while the failure stands. The answer then names
+	// the batch.
 	Unrecorded bool `codec:",omitempty"`
 }
 
@@ -35,7 +36,7 @@ type batchItem struct {
 	batch *state.Execution
 }
 
-// itemOf checks the Item of a call, and returns the call as that of a task.
+// itemOf validates the Item of a call and returns the call as an ordinary task call.
 func (d *decision) itemOf(parent *state.Execution, r *SubmitStep) (*SubmitStep, *batchItem, error) {
 	if r.Item == nil {
 		return r, nil, nil // an older node may have dropped the field: TypeItem is then refused

@@ -7,24 +7,26 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// CreateJoinToken lets machines join the mesh. The hash is that of a fresh random text, so a repeat is recognised by it.
+// CreateJoinToken creates a token that lets machines join the mesh. Hash is the hash of a fresh
+// random string, so it identifies duplicate requests.
 type CreateJoinToken struct {
 	Hash string
-	// Uses is how many machines may join with it, and For how many milliseconds.
+	// Uses is the number of machines that may join with the token, and For is its lifetime in
+	// milliseconds.
 	Uses int
 	For  int64
 }
 
 const (
-	maxJoinUses = 1000
-	maxJoinFor  = 30 * 24 * time.Hour
+	maxJoinUses     = 1000
+	maxJoinLifetime = 30 * 24 * time.Hour
 )
 
 func (r *CreateJoinToken) decide(d *decision) (Answer, error) {
 	switch {
 	case r.Uses < 1 || r.Uses > maxJoinUses:
 		return Answer{}, refuse(CodeBadRequest, "a join token is for 1 to %d machines, not for %d", maxJoinUses, r.Uses)
-	case r.For < time.Second.Milliseconds() || r.For > maxJoinFor.Milliseconds():
+	case r.For < time.Second.Milliseconds() || r.For > maxJoinLifetime.Milliseconds():
 		return Answer{}, refuse(CodeBadRequest, "a join token is valid for a second to 30 days")
 	}
 	for _, old := range d.JoinTokens() {
@@ -38,11 +40,11 @@ func (r *CreateJoinToken) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// UseJoinToken counts a machine that joins. The machine gets the secret of the mesh once this is committed, and may ask again if the answer
-// is lost.
+// UseJoinToken records that a machine joins with a token. The machine receives the mesh secret once
+// this is committed, and may retry if the response is lost.
 type UseJoinToken struct {
 	Hash string
-	// Machine is the hash of a secret that only the machine knows.
+	// Machine is the hash of a secret held only by the machine.
 	Machine string
 }
 

@@ -15,7 +15,7 @@ import (
 // Params selects arguments of a call.
 type Params = state.Params
 
-// maxParams bounds what Params may select.
+// maxParams limits the number and range of the indexes in Params.
 const maxParams = 100
 
 // checkParams refuses indexes that no call can have.
@@ -26,13 +26,13 @@ func checkParams(option string, p Params) error {
 	return nil
 }
 
-// argumentsKey is what two calls have in common that may share a result: the SHA-256, hex, of namespace, version and the
-// selected arguments. A value counts by its content, wherever it is held, a handle in it by its id, a fragment
-// by its format, bytes and metadata.
+// argumentsKey returns the key of calls that may share a result: the hex SHA-256 of the namespace,
+// version and selected arguments. A value is hashed by its content, regardless of where it is
+// stored; a handle within it by its ID; and a fragment by its format, bytes and metadata.
 func argumentsKey(namespace, version string, p Params, arguments []state.Value) string {
 	h := sha256.New()
-	writeText(h, namespace)
-	writeText(h, version)
+	writeString(h, namespace)
+	writeString(h, version)
 	if p.All {
 		for i := range arguments {
 			writeValue(h, &arguments[i])
@@ -42,7 +42,7 @@ func argumentsKey(namespace, version string, p Params, arguments []state.Value) 
 		if i < len(arguments) {
 			writeValue(h, &arguments[i])
 		} else {
-			writeText(h, "absent")
+			writeString(h, "absent")
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
@@ -54,7 +54,7 @@ func writeValue(h hash.Hash, v *state.Value) {
 		sum := sha256.Sum256(v.Data)
 		content = hex.EncodeToString(sum[:])
 	}
-	writeText(h, content)
+	writeString(h, content)
 	references := v.References
 	if n := len(references); v.Key != "" && n > 0 && references[n-1].Format == state.FormatExact {
 		references = references[:n-1] // the key covers it, and equal values may be pickled in different ways
@@ -64,16 +64,17 @@ func writeValue(h hash.Hash, v *state.Value) {
 		if r.Kind == state.KindAsset {
 			r = state.Reference{Kind: r.Kind, ID: r.ID} // the rest may not be filled in yet
 		}
-		writeText(h, r.Kind)
-		writeText(h, r.ID)
-		writeText(h, r.Format)
-		writeText(h, r.BlobKey)
-		writeText(h, string(r.Metadata))
+		writeString(h, r.Kind)
+		writeString(h, r.ID)
+		writeString(h, r.Format)
+		writeString(h, r.BlobKey)
+		writeString(h, string(r.Metadata))
 	}
 }
 
-// writeText writes a text so that no two lists of texts are written alike.
-func writeText(h io.Writer, text string) {
+// writeString writes a length-prefixed string, so that distinct lists of strings have distinct
+// encodings.
+func writeString(h io.Writer, text string) {
 	writeNumber(h, len(text))
 	_, _ = io.WriteString(h, text)
 }

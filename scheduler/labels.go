@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Bounds of the labels of a run: lists show them whole.
+// Limits on the labels of a run. Listings show labels in full.
 const (
 	maxLabels     = 32
 	maxLabelValue = 200 // bytes
@@ -22,7 +22,7 @@ var unicodeName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_.-]{0,63}$`)
 })
 
-// CheckLabels says what is wrong with labels.
+// CheckLabels returns an error if labels are invalid.
 func CheckLabels(labels state.Labels) error {
 	if len(labels) > maxLabels {
 		return refuse(CodeBadRequest, "a run has at most %d labels, not %d", maxLabels, len(labels))
@@ -38,10 +38,10 @@ func CheckLabels(labels state.Labels) error {
 	return nil
 }
 
-// LabelRun gives the run of an execution labels.
+// LabelRun sets labels on the run of an execution.
 type LabelRun struct {
 	Session, Execution string
-	// Labels replace those of the same names. One without a value is taken away.
+	// Labels replace existing labels with the same names. An empty value removes the label.
 	Labels state.Labels
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestLabelsOfARun: they come from its submission and its tasks, and the runs that it calls have them, too.
+// TestLabelsOfARun: they come from its submission and its tasks, and the runs that it calls have
+// them, too.
 func TestLabelsOfARun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -2,17 +2,20 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Leases unless a setting says otherwise, milliseconds: how long an execution may be without contact before it is killed and given up.
+// Default leases, in milliseconds, unless overridden by a setting. A lease is how long an execution
+// may be out of contact before it is killed and abandoned.
 const (
-	// ShortLease is what every execution begins with, and keeps if another attempt follows its loss.
+	// ShortLease is the initial lease of every execution. An execution keeps it if its loss is
+	// followed by another attempt.
 	ShortLease = 10_000
-	// LongLease is what the others get once they have run for a while.
+	// LongLease is the lease of other executions once they have run for a while.
 	LongLease = 60 * 60 * 1000
-	// MaxLease bounds what may be asked for.
+	// MaxLease is the longest lease that may be requested.
 	MaxLease = 365 * 24 * 60 * 60 * 1000
 )
 
-// LeaseOf is how long the leader waits for an execution of a silent session, milliseconds. Its agent kills it earlier.
+// LeaseOf returns how long the leader waits for an execution whose session is out of contact, in
+// milliseconds. The agent kills the execution earlier.
 func LeaseOf(s *state.Session, e *state.Execution) int64 {
 	if e.Lease > 0 {
 		return e.Lease
@@ -20,8 +23,9 @@ func LeaseOf(s *state.Session, e *state.Execution) int64 {
 	return s.Lease
 }
 
-// ExtendLease gives a running execution the lease that it is entitled to, which is in the answer. The agent may rely on it only
-// then: the leader must never wait for a shorter time than the agent.
+// ExtendLease grants a running execution the lease that it is entitled to and returns it in the
+// answer. The agent may rely on the lease only after receiving the answer, because the leader must
+// never wait for less time than the agent.
 type ExtendLease struct {
 	Session, Execution string
 }
@@ -34,16 +38,16 @@ func (r *ExtendLease) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	e := *old
-	if e.Lease = d.entitled(old); e.Lease > max(old.Lease, d.Session(r.Session).Lease) {
+	if e.Lease = d.entitledLease(old); e.Lease > max(old.Lease, d.Session(r.Session).Lease) {
 		d.Put(&e)
 		return Answer{Lease: e.Lease}, nil
 	}
 	return Answer{Lease: old.Lease}, nil
 }
 
-// entitled is the lease that an execution should have: what its task asks for, else a short one if another attempt follows its
-// loss, so that the next attempt begins soon.
-func (d *decision) entitled(e *state.Execution) int64 {
+// entitledLease returns the lease that an execution should have: the one its task requests, or else
+// a short one if its loss is followed by another attempt, so that the next attempt starts soon.
+func (d *decision) entitledLease(e *state.Execution) int64 {
 	if asked := d.Step(e.ID().StepID()).Lease; asked > 0 {
 		return asked
 	}
@@ -53,12 +57,12 @@ func (d *decision) entitled(e *state.Execution) int64 {
 	return d.Setting(state.SettingLease, LongLease)
 }
 
-// EndLease says that nothing of an execution is alive: its agent has seen the end of its process, or its lease has run out. If it
-// has no result, it is abandoned for the reason.
+// EndLease reports that no process of an execution is alive: its agent has observed the process
+// exit, or its lease has expired. If the execution has no result, it is abandoned with Reason.
 type EndLease struct {
 	Session, Execution string
 	Reason             string
-	// Used is all that it has used, if that has not come with its result.
+	// Used is the execution's total resource usage, if that was not sent with its result.
 	Used *state.Usage `codec:",omitempty"`
 }
 
@@ -70,7 +74,7 @@ func (r *EndLease) decide(d *decision) (Answer, error) {
 	if old == nil || old.Session != r.Session {
 		return Answer{}, nil
 	}
-	switch e := d.using(old, r.Used); {
+	switch e := d.withUsage(old, r.Used); {
 	case e.Lease != state.LeaseOver && (e.Result == nil || e.Lease != 0):
 		d.endLease(e, r.Reason)
 	case e != old:
@@ -79,12 +83,13 @@ func (r *EndLease) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// endLease notes that nothing of an execution is alive, and abandons it if it has no result.
+// endLease records that no process of an execution is alive, and abandons the execution if it has
+// no result.
 func (d *decision) endLease(old *state.Execution, reason string) {
 	e := *old
 	e.Lease = state.LeaseOver
 	if e.Result != nil {
-		d.endStreams(&e, &state.Ending{Reason: StreamAbandoned, Error: lostBy(reason)})
+		d.endStreams(&e, &state.Ending{Reason: StreamAbandoned, Error: streamError(reason)})
 		d.Put(&e)
 		return
 	}
@@ -95,10 +100,11 @@ func (d *decision) endLease(old *state.Execution, reason string) {
 	d.finish(&e, result)
 }
 
-// NoteContact records since when a session is out of contact, or that it is in contact again.
+// NoteContact records when a session went out of contact, or that it is back in contact.
 type NoteContact struct {
 	Session string
-	// Silent is for how many milliseconds nothing was heard of it; 0 = it is in contact.
+	// Silent is the time since the last message from the session, in milliseconds, or 0 if it is in
+	// contact.
 	Silent int64
 }
 
@@ -118,15 +124,16 @@ func (r *NoteContact) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// silent tells whether an execution is with a session that is out of contact.
+// silent reports whether the session of an execution is out of contact.
 func (d *decision) silent(e *state.Execution) bool {
 	s := d.Session(e.Session)
 	return s != nil && s.SilentSince != 0
 }
 
-// LoseNode is a person's statement that a machine is off: the leases of everything on it end at once.
+// LoseNode is an operator's declaration that a machine is down. The leases of all its executions
+// end immediately.
 type LoseNode struct {
-	// Node is its name or its id.
+	// Node is the node's name or ID.
 	Node string
 }
 

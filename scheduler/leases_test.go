@@ -15,7 +15,8 @@ func (r *rig) leased(change func(*SubmitStep)) string {
 	return r.ok(c).ExecutionID
 }
 
-// TestExtendLease: what is entitled to a longer lease gets it in its row, where nothing that changes later can shorten it.
+// TestExtendLease: what is entitled to a longer lease gets it in its row, where nothing that
+// changes later can shorten it.
 func TestExtendLease(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -47,8 +48,8 @@ func TestExtendLease(t *testing.T) {
 	}
 }
 
-// TestSuccessorsWaitForALease: an attempt that was started by hand waits for its predecessor on a silent node, and for nothing
-// else there.
+// TestSuccessorsWaitForALease: an attempt that was started by hand waits for its predecessor on a
+// silent node, and for nothing else there.
 func TestSuccessorsWaitForALease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -148,7 +149,8 @@ func TestSilentExecutionsTakeNoCacheHits(t *testing.T) {
 	}
 }
 
-// TestLossSaysWhatWouldHaveHelped: where nothing was said about losses, the reason names the options.
+// TestLossSaysWhatWouldHaveHelped: where nothing was said about losses, the reason names the
+// options.
 func TestLossSaysWhatWouldHaveHelped(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -12,42 +12,44 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits knows how many executions that need a name may run at once and start in a time, and how many do. It is made for one state.
+// Limits tracks the concurrency limit, rate limit and current usage of each limit name. It is valid
+// for a single state.
 type Limits struct {
 	view    *state.View
 	now     int64
 	targets map[state.Class][]state.DeclaredLimit
-	// declared are those of all targets of a workspace.
+	// declared holds the limits of all targets, by workspace.
 	declared map[string][]state.DeclaredLimit
-	running  map[nameOf]int
-	bounds   map[nameOf]*Bound        // as far as they were asked for
-	starts   map[nameOf]*state.Starts // the same, with those of this batch
-	// reopens is the earliest log time at which a rate that was found to be used up lets something start, 0 for none.
-	reopens int64
-	unders  map[string]int64 // by workspace, as far as they were asked for
+	running  map[limitKey]int
+	bounds   map[limitKey]*Bound        // cache, filled on demand
+	starts   map[limitKey]*state.Starts // likewise; includes the starts of this batch
+	// reopens is the earliest log time at which a rate limit that was found exhausted allows
+	// another start, or 0 if there is none.
+	reopens      int64
+	fingerprints map[string]int64 // cache, by workspace
 }
 
-// Bound is what holds for a name.
+// Bound is the effective concurrency and rate limit for a name.
 type Bound struct {
-	Most int // at once; math.MaxInt for any number
+	Most int // max concurrency; math.MaxInt if unlimited
 	Rate *state.Rate
 }
 
-// lower applies the lower of two numbers, and of two rates.
-func (b *Bound) lower(most int, rate *state.Rate) {
-	b.Most = min(b.Most, most)
+// lower reduces b to the given concurrency and rate where those are lower.
+func (b *Bound) lower(maxRunning int, rate *state.Rate) {
+	b.Most = min(b.Most, maxRunning)
 	if rate != nil && (b.Rate == nil || slower(rate, b.Rate)) {
 		b.Rate = rate
 	}
 }
 
-// nameOf is a name of a workspace.
-type nameOf struct{ workspace, name string }
+// limitKey identifies a limit name within a workspace.
+type limitKey struct{ workspace, name string }
 
-// NewLimits counts what runs. now is log time.
+// NewLimits returns the limits in v and counts the executions that hold them. now is log time.
 func NewLimits(v *state.View, now int64) *Limits {
 	l := &Limits{view: v, now: now, targets: map[state.Class][]state.DeclaredLimit{}, declared: map[string][]state.DeclaredLimit{},
-		running: map[nameOf]int{}, bounds: map[nameOf]*Bound{}, starts: map[nameOf]*state.Starts{}, unders: map[string]int64{}}
+		running: map[limitKey]int{}, bounds: map[limitKey]*Bound{}, starts: map[limitKey]*state.Starts{}, fingerprints: map[string]int64{}}
 	for s := range v.Sessions() {
 		if s.State == state.SessionLost {
 			continue
@@ -64,7 +66,8 @@ func NewLimits(v *state.View, now int64) *Limits {
 	return l
 }
 
-// declare adds what one session says of a target. If nodes have different code, all that any of them says holds.
+// declare adds the limits that one session declares for a target. If nodes have different code, the
+// limits of all of them apply.
 func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 	for _, d := range limits {
 		same := func(other state.DeclaredLimit) bool {
@@ -72,7 +75,7 @@ func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 		}
 		if !slices.ContainsFunc(l.targets[c], same) {
 			l.targets[c] = append(l.targets[c], d)
-			slices.SortStableFunc(l.targets[c], byBraces)
+			slices.SortStableFunc(l.targets[c], byParamCount)
 		}
 		if !slices.ContainsFunc(l.declared[c.Workspace], same) {
 			l.declared[c.Workspace] = append(l.declared[c.Workspace], d)
@@ -80,18 +83,19 @@ func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 	}
 }
 
-// Targets are the names that executions of each target need, by class without tags.
+// Targets returns the limits that apply to the executions of each target, by untagged class.
 func (l *Limits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
 
 func (l *Limits) take(workspace string, names []string) {
 	for _, name := range names {
-		l.running[nameOf{workspace, name}]++
+		l.running[limitKey{workspace, name}]++
 	}
 }
 
-// Bound is what holds for a name: what a person has set for it or for all like it, otherwise the lowest that any target declares.
+// Bound returns the effective limit for a name: the one that a user has set for the name or for a
+// matching template, or else the lowest that any target declares.
 func (l *Limits) Bound(workspace, name string) *Bound {
-	of := nameOf{workspace, name}
+	of := limitKey{workspace, name}
 	if _, known := l.bounds[of]; !known {
 		l.bounds[of] = l.find(workspace, name)
 	}
@@ -102,21 +106,21 @@ func (l *Limits) find(workspace, name string) *Bound {
 	declared, set := &Bound{Most: math.MaxInt}, &Bound{Most: math.MaxInt}
 	for _, d := range l.declared[workspace] {
 		if Covers(d.Name, name) {
-			declared.lower(MostOf(d), d.Rate)
+			declared.lower(DeclaredConcurrency(d), d.Rate)
 		}
 	}
 	for s := range l.view.Limits(workspace) {
 		if s.Name != name && Covers(s.Name, name) {
-			set.lower(SetMost(s), s.Rate)
+			set.lower(ConfiguredConcurrency(s), s.Rate)
 		}
 	}
 	if own := l.view.Limit(workspace, name); own != nil {
-		set = (&Bound{SetMost(own), own.Rate}).or(set)
+		set = (&Bound{ConfiguredConcurrency(own), own.Rate}).or(set)
 	}
 	return set.or(declared)
 }
 
-// or is the bound with what another says where it says nothing.
+// or returns a copy of b with its unset fields taken from other.
 func (b *Bound) or(other *Bound) *Bound {
 	both := *b
 	if both.Most == math.MaxInt {
@@ -126,25 +130,27 @@ func (b *Bound) or(other *Bound) *Bound {
 	return &both
 }
 
-// MostOf is how many executions a target lets run at once, math.MaxInt for any number.
-func MostOf(d state.DeclaredLimit) int {
+// DeclaredConcurrency returns the concurrency limit that a target declares, or math.MaxInt if it is
+// unlimited.
+func DeclaredConcurrency(d state.DeclaredLimit) int {
 	if d.Most == 0 && d.Rate != nil {
 		return math.MaxInt
 	}
 	return d.Most
 }
 
-// SetMost is how many a person lets run at once, math.MaxInt if only a rate was set.
-func SetMost(s *state.Limit) int {
+// ConfiguredConcurrency returns the concurrency limit that a user has set, or math.MaxInt if only a
+// rate was set.
+func ConfiguredConcurrency(s *state.Limit) int {
 	if s.Most == state.MostNotSet {
 		return math.MaxInt
 	}
 	return s.Most
 }
 
-// Full tells whether no other execution that needs the name may start now.
+// Full reports whether the named limit prevents another execution from starting now.
 func (l *Limits) Full(workspace, name string) bool {
-	if l.running[nameOf{workspace, name}] >= l.Bound(workspace, name).Most {
+	if l.running[limitKey{workspace, name}] >= l.Bound(workspace, name).Most {
 		return true
 	}
 	at := l.Opens(workspace, name)
@@ -154,7 +160,7 @@ func (l *Limits) Full(workspace, name string) bool {
 	return at > 0
 }
 
-// Of gives the names that an execution needs, each once.
+// Of returns the distinct names of the limits that apply to an execution.
 func (l *Limits) Of(e *state.Execution) (names []string) {
 	var step *state.Step
 	for _, d := range l.targets[e.Class().Untagged()] {
@@ -172,7 +178,8 @@ func (l *Limits) Of(e *state.Execution) (names []string) {
 	return names
 }
 
-// closed tells whether nothing of a class can start, because of a full limit that all in it need.
+// closed reports whether a full limit that applies to the whole class prevents all its executions
+// from starting.
 func (l *Limits) closed(c state.Class) bool {
 	for _, d := range l.targets[c.Untagged()] {
 		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) || c.Behind != "" && Covers(d.Name, c.Behind) && l.Full(c.Workspace, c.Behind) {
@@ -182,8 +189,8 @@ func (l *Limits) closed(c state.Class) bool {
 	return false
 }
 
-// behind gives the first of some names whose limit is full, "" if there is none.
-func (l *Limits) behind(workspace string, names []string) string {
+// firstFull returns the first of names whose limit is full, or "" if there is none.
+func (l *Limits) firstFull(workspace string, names []string) string {
 	for _, name := range names {
 		if l.Full(workspace, name) {
 			return name
@@ -192,10 +199,10 @@ func (l *Limits) behind(workspace string, names []string) string {
 	return ""
 }
 
-// braces stand in a name for the value of an argument.
+// braces matches a placeholder for an argument value in a limit name.
 var braces = regexp.MustCompile(`\{[^{}]*\}`)
 
-// Covers tells whether a name is one of those that a name with braces stands for, or the same.
+// Covers reports whether name equals template or matches it with its placeholders filled in.
 func Covers(template, name string) bool {
 	if template == name {
 		return true
@@ -214,7 +221,7 @@ func Covers(template, name string) bool {
 	return strings.HasSuffix(rest, parts[last])
 }
 
-// nameFor puts the values of arguments into a name.
+// nameFor substitutes argument values into a limit name.
 func nameFor(d state.DeclaredLimit, arguments []state.Value) string {
 	n := 0
 	name := braces.ReplaceAllStringFunc(d.Name, func(string) string {
@@ -223,36 +230,37 @@ func nameFor(d state.DeclaredLimit, arguments []state.Value) string {
 		}
 		p := d.Params[n-1]
 		if p.Index >= len(arguments) || string(arguments[p.Index].Data) == `{"type":"default"}` {
-			return wordOf(state.Value{Data: []byte(p.Default)})
+			return limitNamePart(state.Value{Data: []byte(p.Default)})
 		}
-		return wordOf(arguments[p.Index])
+		return limitNamePart(arguments[p.Index])
 	})
-	return cmp.Or(name, `""`) // an empty one would stand for no limit
+	return cmp.Or(name, `""`) // an empty name would mean no limit
 }
 
-// longestWord is how long the text of an argument in a name may be.
-const longestWord = 64
+// maxLimitNamePart is the maximum length of an argument value in a limit name.
+const maxLimitNamePart = 64
 
-// wordOf is an argument as a part of a name: a short text or number as it is, anything else by a hash.
-func wordOf(v state.Value) string {
+// limitNamePart formats an argument as part of a limit name: a short string or number verbatim,
+// anything else as a hash.
+func limitNamePart(v state.Value) string {
 	text := string(v.Data)
 	if strings.HasPrefix(text, `"`) {
 		_ = json.Unmarshal(v.Data, &text)
 	}
-	plain := v.BlobKey == "" && v.Sealed == nil && len(v.References) == 0 && len(text) <= longestWord
+	plain := v.BlobKey == "" && v.Sealed == nil && len(v.References) == 0 && len(text) <= maxLimitNamePart
 	if !plain || strings.ContainsFunc(text, unicode.IsControl) {
 		return argumentsKey("", "", Params{All: true}, []state.Value{v})[:16]
 	}
 	return text
 }
 
-// release forgets what executions held of which nothing is alive (RULES.md 8).
+// release deletes the holds of executions that have no live process (RULES.md 8).
 func (b *batch) release() {
 	v := b.scratch.View()
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
 		e := v.Execution(id)
-		if e == nil { // it was archived or forgotten
+		if e == nil { // archived or deleted
 			e = &state.Execution{Run: id.Run, Step: id.Step, Attempt: id.Attempt, Session: h.Session, Result: &state.Result{}}
 		}
 		if e.Result == nil || !gone(v, b.Soft, e) {
@@ -265,24 +273,25 @@ func (b *batch) release() {
 	}
 }
 
-// SetLimit says how many executions that need a name may run at once, whatever their targets declare.
+// SetLimit sets the concurrency limit for a name, overriding what targets declare.
 type SetLimit struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID, Workspace string
-	// Name may have braces: customer:{id} stands for the names of all customers that have no limit of their own.
+	// Name may contain placeholders: customer:{id} matches the names of all customers that have no
+	// limit of their own.
 	Name string
 	Most int
-	// Rate is set instead of Most if it is given.
+	// Rate, if non-nil, is set instead of Most.
 	Rate *state.Rate `codec:",omitempty"`
-	// Clear returns to the declared number and rate.
+	// Clear restores the declared concurrency and rate.
 	Clear bool
 	By    string // the caller's name, "" if it has none
 }
 
-// maxLimitName is how long the name of a limit may be, in bytes.
+// maxLimitName is the maximum length of a limit name, in bytes.
 const maxLimitName = 200
 
-// Check says what is wrong with the name or the number.
+// Check returns an error if the name or the limit is invalid.
 func (r *SetLimit) Check() error {
 	switch {
 	case r.Name == "" || len(r.Name) > maxLimitName || strings.ContainsFunc(r.Name, unicode.IsControl):
@@ -294,7 +303,7 @@ func (r *SetLimit) Check() error {
 }
 
 func (r *SetLimit) decide(d *decision) (Answer, error) {
-	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
 		return Answer{WorkspaceID: known}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -312,11 +321,11 @@ func (r *SetLimit) decide(d *decision) (Answer, error) {
 	default:
 		d.Delete(old)
 	}
-	d.noted(r.RequestID, r.Workspace)
+	d.storeAnswer(r.RequestID, r.Workspace)
 	return Answer{WorkspaceID: r.Workspace}, nil
 }
 
-// set changes the number or the rate and leaves the other as it was.
+// set returns the limit with either its concurrency or its rate updated.
 func (r *SetLimit) set(old *state.Limit, now int64) *state.Limit {
 	l := &state.Limit{Workspace: r.Workspace, Name: r.Name, Most: state.MostNotSet}
 	if old != nil {
@@ -330,7 +339,8 @@ func (r *SetLimit) set(old *state.Limit, now int64) *state.Limit {
 	return l
 }
 
-// byBraces sorts names without arguments first: if one of those is full, a look at the target is enough.
-func byBraces(a, b state.DeclaredLimit) int {
+// byParamCount sorts names without arguments first. If one of those is full, a single check covers
+// the whole target.
+func byParamCount(a, b state.DeclaredLimit) int {
 	return cmp.Or(cmp.Compare(len(a.Params), len(b.Params)), strings.Compare(a.Name, b.Name))
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// limited opens a session whose task needs the names, and starts the root of a run on it. Afterwards nothing is held, whatever was given
-// away, until occupy says so.
+// limited opens a session whose task needs the names, and starts the root of a run on it.
+// Afterwards nothing is held, whatever was given away, until occupy says so.
 func (r *rig) limited(slots int, limits ...state.DeclaredLimit) (root string) {
 	r.Helper()
 	w := r.workspace()
@@ -166,7 +166,7 @@ func TestWordOf(t *testing.T) {
 	t.Parallel()
 	long := `"` + string(slices.Repeat([]byte("a"), 99)) + `"`
 	for data, want := range map[string]string{`"a b"`: "a b", "1": "1", "null": "null", `[1,"a"]`: `[1,"a"]`, `"a\nb"`: "", long: ""} {
-		got := wordOf(state.Value{Data: []byte(data)})
+		got := limitNamePart(state.Value{Data: []byte(data)})
 		if want == "" && len(got) != 16 || want != "" && got != want {
 			t.Errorf("%s is %q, want %q", data, got, want)
 		}

@@ -7,43 +7,47 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// RegisterManifests makes known which workflows modules have. What is registered of a module is replaced as a whole: a
-// workflow that is not named any more vanishes, a module without any is archived. Other modules are left alone.
+// RegisterManifests registers the workflows of modules. A module's registration is replaced as a
+// whole: a workflow that is no longer listed is removed, and a module with no workflows is
+// archived. Other modules are unaffected.
 type RegisterManifests struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing, however late it comes. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect, however
+	// late it arrives.
 	RequestID string
-	// Workspace is where; "" = that of Session, which may then speak for it as long as it is not lost.
+	// Workspace is the target workspace. If it is empty, the workspace of Session is used, provided
+	// that the session is not lost.
 	Workspace, Session string
 	Modules            []ModuleManifest
-	// PauseSchedules has those that the modules declare paused from the beginning.
+	// PauseSchedules makes the schedules that the modules declare start out paused.
 	PauseSchedules bool `codec:",omitempty"`
-	// Worker is the id of the worker that registers without a session, "" for a person.
+	// Worker is the ID of a worker that registers without a session, or "" for a user.
 	Worker string `codec:",omitempty"`
 }
 
-// ModuleManifest is what one module has.
+// ModuleManifest lists the workflows of one module.
 type ModuleManifest struct {
 	Module    string
 	Workflows []WorkflowDefinition
 }
 
-// WorkflowDefinition is one workflow. Definition is the JSON object that the interface shows, and Options are those in it.
+// WorkflowDefinition describes one workflow. Definition is the JSON object that the interface
+// shows, and Options are the options it contains.
 type WorkflowDefinition struct {
 	Name       string
 	Definition []byte
 	Options    state.Options
-	// Schedule that the code declares, without what it starts; nil for none.
+	// Schedule is the schedule declared in the code, without its module and target, or nil.
 	Schedule *state.Plan `codec:",omitempty"`
-	// Trigger that the code declares; nil for none.
+	// Trigger is the trigger declared in the code, or nil.
 	Trigger *state.Source `codec:",omitempty"`
-	// Watch is what the code says about trouble; nil for nothing.
+	// Watch holds the alert settings declared in the code, or nil.
 	Watch *state.Watched `codec:",omitempty"`
 }
 
 func (r *RegisterManifests) session() *string { return &r.Session }
 
 func (r *RegisterManifests) decide(d *decision) (Answer, error) {
-	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
 		return Answer{WorkspaceID: known}, err
 	}
 	workspace, node := r.Workspace, r.Worker
@@ -64,11 +68,12 @@ func (r *RegisterManifests) decide(d *decision) (Answer, error) {
 	if err := d.registerAll(workspace, r.Modules, registration{node: node, paused: r.PauseSchedules || in.Base != ""}); err != nil {
 		return Answer{}, err
 	}
-	d.noted(r.RequestID, workspace)
+	d.storeAnswer(r.RequestID, workspace)
 	return Answer{WorkspaceID: workspace}, nil
 }
 
-// registerAll registers modules, with the schedules, triggers and alerts of the newest versions.
+// registerAll registers modules, along with the schedules, triggers and alerts of their newest
+// versions.
 func (d *decision) registerAll(workspace string, modules []ModuleManifest, how registration) error {
 	var newest []ModuleManifest
 	for _, m := range modules {
@@ -77,7 +82,7 @@ func (d *decision) registerAll(workspace string, modules []ModuleManifest, how r
 			continue
 		}
 		d.declareAlerts(workspace, m)
-		if err := d.declare(workspace, m, how.paused); err != nil {
+		if err := d.declareSchedules(workspace, m, how.paused); err != nil {
 			return err
 		}
 		newest = append(newest, m)
@@ -85,13 +90,13 @@ func (d *decision) registerAll(workspace string, modules []ModuleManifest, how r
 	if err := d.declareTriggers(workspace, newest, how); err != nil {
 		return err
 	}
-	if how.node != "" { // it registers module by module, so a circle may be gone with the next one
+	if how.node != "" { // a node registers modules one at a time, so the next may remove a cycle
 		return nil
 	}
-	return d.noCircles(workspace, modules)
+	return d.checkTriggerCycles(workspace, modules)
 }
 
-// register replaces what is registered of a module. What stays as it was is not written again.
+// register replaces the registration of a module. Unchanged rows are not rewritten.
 func (d *decision) register(workspace string, m ModuleManifest) {
 	for _, old := range slices.Collect(d.ModuleWorkflows(workspace, m.Module)) {
 		if !slices.ContainsFunc(m.Workflows, func(w WorkflowDefinition) bool { return w.Name == old.Name }) {
@@ -105,13 +110,13 @@ func (d *decision) register(workspace string, m ModuleManifest) {
 			row = *old
 		}
 		row.Options, row.Watch = w.Options, w.Watch
-		if old == nil || !state.Equal(old, &row) { // the definition may be the same, and an older version may have left out the rest
+		if old == nil || !state.Equal(old, &row) { // even with an equal definition, an older version may have omitted other fields
 			d.Put(&row)
 		}
 	}
 }
 
-// ArchiveModule forgets what is registered of a module, if anything is.
+// ArchiveModule removes the registration of a module, if there is one.
 type ArchiveModule struct {
 	RequestID, Workspace, Module string // RequestID as in RegisterManifests
 }

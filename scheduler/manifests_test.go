@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// registered gives what is registered in a workspace: definitions by module/name.
+// registered returns what is registered in a workspace: definitions by module/name.
 func (r *rig) registered(workspace string) map[string]string {
 	out := map[string]string{}
 	for w := range r.store.View().Workflows(workspace) {
@@ -66,7 +66,8 @@ func TestRegisterManifests(t *testing.T) {
 	see(map[string]string{"m.sub/a": "1", "n/a": "1"})
 }
 
-// The first format kept no options, and alerts came later still. Code that has not changed gets them all the same.
+// The first format kept no options, and alerts came later still. Code that has not changed gets
+// them all the same.
 func TestRegisteringAddsWhatIsNotStored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -7,16 +7,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// AwayAfter is how long no node must have heard of a node before the leader says that it is away, milliseconds.
+// AwayAfter is how long, in milliseconds, a node must be out of contact with all other nodes before
+// the leader marks it as away.
 const AwayAfter = 60_000
 
-// SeeMember notes that a node belongs to the mesh, under its present name, what its program understands, and whether it is away.
+// SeeMember records that a node is a member of the mesh, with its current name, its supported
+// schema, and whether it is away.
 type SeeMember struct {
 	ID, Name string
-	// Version of the node's program, and the highest schema number that it supports.
+	// Version is the node's program version, and Schema the highest schema number that it supports.
 	Version string
 	Schema  int
-	// Away says that no node hears from it; the rest is not looked at then.
+	// Away reports that no node is in contact with it. The other fields are then ignored.
 	Away bool
 }
 
@@ -47,11 +49,13 @@ func (r *SeeMember) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// RetireMember notes that a person has a node removed: it gets nothing new, and leaves once the mesh can do without it. A
-// repeat is harmless, and may add a statement.
+// RetireMember records that an operator has requested the removal of a node. The node gets no new
+// work, and leaves once the mesh can do without it. Repeating the request is safe, and may add Off
+// or Destroyed.
 type RetireMember struct {
 	ID string
-	// Off states that its machine is off, so that nothing of it runs any more; Destroyed also that its data is lost.
+	// Off declares that the machine is off, so nothing runs on it. Destroyed also declares that its
+	// data is lost.
 	Off, Destroyed bool
 }
 
@@ -77,7 +81,7 @@ func (r *RetireMember) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// KeepMember takes a removal back that has not ended. A repeat is harmless.
+// KeepMember cancels a removal that has not completed. It is idempotent.
 type KeepMember struct {
 	ID string
 }
@@ -107,10 +111,11 @@ func (d *decision) loseNode(id, reason string) {
 	}
 }
 
-// RemoveMember notes that an id never comes back, and with it nothing that ran there. A repeat is harmless.
+// RemoveMember records that a node ID is permanently gone, along with everything that ran on it. It
+// is idempotent.
 type RemoveMember struct {
 	ID string
-	// Retired does so only if a person still has the node removed.
+	// Retired restricts the removal to a node that is still marked for retirement.
 	Retired bool
 }
 
@@ -124,14 +129,14 @@ func (r *RemoveMember) decide(d *decision) (Answer, error) {
 		m.Removed = true
 		d.Put(&m)
 		d.loseNode(r.ID, "node "+m.Name+" was removed from the mesh")
-		d.unbind(r.ID, m.Name)
+		d.reassignSchedules(r.ID, m.Name)
 	}
 	return Answer{}, nil
 }
 
-// unbind gives the schedules of a node that never comes back to the node that has its name now, or will have it: the same machine with a new
-// state, or its successor.
-func (d *decision) unbind(id, name string) {
+// reassignSchedules moves the schedules of a removed node to the node that has, or will have, its
+// name: the same machine with a new state, or its successor.
+func (d *decision) reassignSchedules(id, name string) {
 	for old := range d.AllSchedules() {
 		values := old.Plan.Requires["node"]
 		i := slices.Index(values, id)

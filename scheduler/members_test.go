@@ -7,7 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestTheNodeOfASchedule: what requires the id of a node runs on no other one of the same name. Once the id is gone for good, the name counts.
+// TestTheNodeOfASchedule: what requires the id of a node runs on no other one of the same name.
+// Once the id is gone for good, the name counts.
 func TestTheNodeOfASchedule(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -147,7 +147,8 @@ func TestADerivedWorkspaceFindsWhatItsBaseCalled(t *testing.T) {
 	}
 }
 
-// TestNobodyIsGivenWhatIsBeingCancelled: from the entry of the cancellation on, whether the sweep has come there or not.
+// TestNobodyIsGivenWhatIsBeingCancelled: from the entry of the cancellation on, whether the sweep
+// has come there or not.
 func TestNobodyIsGivenWhatIsBeingCancelled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -310,7 +311,8 @@ func TestArgumentsKey(t *testing.T) {
 	}
 }
 
-// A hit costs an entry that does not grow with the number of calls, and does not read the hits before it.
+// A hit costs an entry that does not grow with the number of calls, and does not read the hits
+// before it.
 func TestAHitCostsTheSameWhateverWentBefore(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	root := r.running()

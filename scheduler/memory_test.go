@@ -30,7 +30,7 @@ func (r *rig) ends(id string, memory int64) {
 // starves ends an execution as the kernel does.
 func (r *rig) starves(id string, memory int64) {
 	r.Helper()
-	r.ok(&ReportResult{Session: r.execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, Starved: true},
+	r.ok(&ReportResult{Session: r.execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, OOMKilled: true},
 		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Vanished: true}}})
 }
 
@@ -108,7 +108,8 @@ func TestSmallTasksLeaveNoTrace(t *testing.T) {
 	}
 }
 
-// Programs that have worked do not begin to wait for ever: a caller with much memory does not keep out its own calls. It does keep out new runs.
+// Programs that have worked do not begin to wait forever: a caller with much memory does not keep
+// out its own calls. It does keep out new runs.
 func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -193,7 +194,8 @@ func (r *rig) hungry(memory int64) (root string, next func(...func(*SubmitStep))
 	return root, next
 }
 
-// Tasks that have asked for a result which is there, or is on its way, end by themselves. So others wait for them.
+// Tasks that have asked for a result which is there, or is on its way, end by themselves. So others
+// wait for them.
 func TestWhoCountsAsWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -232,7 +234,7 @@ func TestMemoryIsKeptForWhatIsOverdue(t *testing.T) {
 	if got := r.where(third); !strings.Contains(got, "S1 keeps its memory for "+large[:len(large)-2]) || r.last.Again == 0 {
 		t.Errorf("beside an overdue one: %s", got)
 	}
-	r.now += lastingAfter
+	r.now += longRunningAfter
 	if r.step(); r.where(third) != "S1" {
 		t.Errorf("when what is in the way has lasted long: %s", r.where(third))
 	}
@@ -300,7 +302,8 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	}
 }
 
-// Callers do not pile up: the call for which one waits comes before the next caller, whether it fits beside it or not.
+// Callers do not pile up: the call for which one waits comes before the next caller, whether it
+// fits beside it or not.
 func TestCallsComeBeforeMoreCallers(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int64{2 * gib, 4 * gib} {

@@ -9,8 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// options decides with which options a workflow is run: its registered ones, except those that the request sets. A request
-// sets an option by a value, or by naming it in given, which also turns off what is registered.
+// options returns the options for a run of a workflow: the registered ones, overridden by those
+// that the request sets. A request sets an option with a non-zero value or by naming it in given,
+// which can also turn off a registered option.
 func (d *decision) options(workspace, module, target string, request state.Options, given []string) state.Options {
 	registered := d.Workflow(workspace, module, target)
 	if registered == nil {
@@ -26,8 +27,8 @@ func (d *decision) options(workspace, module, target string, request state.Optio
 	return chosen
 }
 
-// Given tells which options are among the fields of a request, for SubmitRun and SubmitStep. Clients write the names in
-// camel case, Python in snake case.
+// Given returns the names of the options among the fields of a request, for SubmitRun and
+// SubmitStep. Clients spell the names in camel case, Python in snake case.
 func Given(fields iter.Seq[string]) (options []string) {
 	known := reflect.TypeFor[state.Options]()
 	for name := range fields {
@@ -40,9 +41,9 @@ func Given(fields iter.Seq[string]) (options []string) {
 	return options
 }
 
-// callOfRegistered gives the call of a workflow the options with which the workflow is registered, except those that the call sets.
-// Tasks are not registered: their callers know the options.
-func (d *decision) callOfRegistered(workspace string, r *SubmitStep) *SubmitStep {
+// withRegisteredOptions returns a copy of a workflow call with the workflow's registered options,
+// except those that the call sets. Tasks are not registered; their callers supply the options.
+func (d *decision) withRegisteredOptions(workspace string, r *SubmitStep) *SubmitStep {
 	call := *r
 	call.Options.Memo = r.Memo != nil && r.Memo.All
 	call.Options = d.options(workspace, r.Module, r.Target, call.Options, r.Given)

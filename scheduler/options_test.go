@@ -7,7 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestACalledWorkflowHasItsRegisteredOptions calls a workflow that the caller knows by its name alone.
+// TestACalledWorkflowHasItsRegisteredOptions calls a workflow that the caller knows by its name
+// alone.
 func TestACalledWorkflowHasItsRegisteredOptions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -2,7 +2,8 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Origin is the execution in which the error of a failed run was raised. Calls that end with the error of their callee end after it.
+// Origin returns the execution that raised the error of a failed run. Callers that fail with their
+// callee's error finish after it.
 func Origin(v *state.View, run string) (first *state.Execution) {
 	root := Outcome(v, state.ExecutionID{Run: run, Step: 1, Attempt: 1})
 	if root == nil {

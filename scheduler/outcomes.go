@@ -6,10 +6,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Last gives the execution at which the waits for id have arrived: itself, or the last of those that follow from it by
-// retries and links. nil when there is no such execution.
+// Last returns the execution that a wait for id currently resolves to: the execution itself, or the
+// last one reached from it through retries and links. It returns nil if there is no such execution.
 //
-// It ends: a link or retry leads to an execution that had no result when it was made, or a value.
+// The walk terminates because a link or retry leads to an execution that had either no result or a
+// value when the link or retry was made.
 func Last(v *state.View, id state.ExecutionID) *state.Execution {
 	e := v.Execution(id)
 	for e != nil {
@@ -19,21 +20,23 @@ func Last(v *state.View, id state.ExecutionID) *state.Execution {
 		next, _ := state.ParseExecutionID(e.Result.Link)
 		to := v.Execution(next)
 		if to == nil && e.Result.Value != nil {
-			return carried(e)
+			return withLinkedValue(e)
 		}
 		e = to
 	}
 	return nil
 }
 
-// carried is an execution with the value of the one that it is linked to, which is packed.
-func carried(e *state.Execution) *state.Execution {
+// withLinkedValue returns a copy of e whose result is the value of the packed execution that it
+// links to.
+func withLinkedValue(e *state.Execution) *state.Execution {
 	own := *e
 	own.Result = &state.Result{Type: state.ResultValue, Value: e.Result.Value}
 	return &own
 }
 
-// Outcome is the final result that a waiter of the execution sees; nil while there is none.
+// Outcome returns the final result that a waiter of the execution sees, or nil if there is none
+// yet.
 func Outcome(v *state.View, id state.ExecutionID) *state.Result {
 	if e := Last(v, id); e != nil {
 		return e.Result
@@ -41,7 +44,8 @@ func Outcome(v *state.View, id state.ExecutionID) *state.Result {
 	return nil
 }
 
-// Chain walks the execution and then, backwards, all that arrive at it by retries and links: they have its outcome.
+// Chain yields the execution and then, walking backwards, all executions that lead to it through
+// retries and links. They share its outcome.
 func Chain(v *state.View, id state.ExecutionID) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		open := []*state.Execution{v.Execution(id)}

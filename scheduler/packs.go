@@ -7,19 +7,20 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// PackRuns has finished runs leave the tables for a pack, which is stored by now. It is asked by the leader itself, some runs
-// at a time; runs that have changed since they were written, or cannot be missed, stay. A repeat changes nothing.
+// PackRuns moves finished runs from the tables to a pack that has already been stored. The leader
+// issues it for a few runs at a time. Runs that have changed since they were written, or are still
+// needed, stay in the tables. It is idempotent.
 type PackRuns struct {
 	File      PackFile
 	Workspace string
-	// Before: nothing may have happened in the runs after this log time, milliseconds.
+	// Before is the log time, in milliseconds, after which the runs must have had no activity.
 	Before int64
 	Runs   []PackedRun
-	// Evict is how many of the oldest kept values make room.
+	// Evict is the number of oldest kept values to remove to make room.
 	Evict int
 }
 
-// PackFile is a pack that is stored; the fields are those of its row.
+// PackFile describes a stored pack. Its fields match those of the pack's row.
 type PackFile struct {
 	ID          string
 	BlobKey     string
@@ -33,8 +34,8 @@ func (f *PackFile) row(workspace string) *state.Pack {
 	return &state.Pack{ID: f.ID, Workspace: workspace, BlobKey: f.BlobKey, Size: f.Size, First: f.First, Last: f.Last, Targets: f.Targets, RefsKey: f.RefsKey}
 }
 
-// putPack writes a pack's row, or removes it when nothing is left to be known of the pack. Where no runs are left its file is not
-// needed any more.
+// putPack writes a pack's row, or deletes it if there is nothing left to record. A pack with no
+// runs no longer needs its file.
 func (d *decision) putPack(p *state.Pack) {
 	if p.Runs == "" {
 		p.BlobKey, p.RefsKey, p.Size, p.Targets = "", "", 0, nil
@@ -50,9 +51,9 @@ func (d *decision) putPack(p *state.Pack) {
 // PackedRun is a run as it was written into a pack.
 type PackedRun struct {
 	ID string
-	// Digest of its rows, as state.EncodeRun gives it.
+	// Digest is the digest of the run's rows, as returned by state.EncodeRun.
 	Digest uint64
-	// Kept are values of it that later calls may be given.
+	// Kept holds the run's values that later calls may reuse.
 	Kept []KeptValue
 }
 
@@ -73,19 +74,19 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 	}
 	for _, a := range slices.Collect(d.Alerts()) {
 		if a.Seen > r.Before {
-			continue // it has looked at all these runs
+			continue // already evaluated for all these runs
 		}
-		if err := d.lookFor(a, nil, true); err != nil { // no alert looks at archived runs
+		if err := d.evaluateAlert(a, nil, true); err != nil { // alerts do not evaluate archived runs
 			return Answer{}, err
 		}
 	}
-	if err := d.lookAtDesk(); err != nil { // while the results are at hand
+	if err := d.createDeskMails(); err != nil { // while the results are still available
 		return Answer{}, err
 	}
 	ids := slices.Collect(pack.List())
 	packed := r.packable(d)
 	for _, run := range packed {
-		d.putAway(run.ID)
+		d.eraseRun(run.ID)
 		for i := range run.Kept {
 			d.keep(&run.Kept[i])
 		}
@@ -104,7 +105,8 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// packable are the runs of the request that may go: those that are as they were written, and that nothing outside needs.
+// packable returns the runs of the request that can be packed: those that are unchanged since they
+// were written and that nothing else needs.
 func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 	together := map[string]bool{}
 	for _, run := range r.Runs {
@@ -133,8 +135,9 @@ func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 	return out
 }
 
-// Packable tells whether a run can leave the tables, together with others: all of it is over, for good and since the given
-// log time, and nothing that stays has its outcome or waits for it.
+// Packable reports whether a run can leave the tables along with the runs in together. All of it
+// must have finished permanently by the log time before, and nothing that stays may share its
+// outcome or wait for it.
 func Packable(v *state.View, run string, before int64, together map[string]bool) bool {
 	for s := range v.Sweeps() {
 		if state.RunOf(s.Subject) == run {
@@ -166,15 +169,17 @@ func Packable(v *state.View, run string, before int64, together map[string]bool)
 	return true
 }
 
-// maxErase is how many rows one decision removes of a run; what has more is swept.
+// maxErase is the maximum number of a run's rows that one decision removes. Larger runs are removed
+// by a sweep.
 const maxErase = 200
 
-// putAway removes the rows of a run: its own at once, so that it is read from its pack from now on.
-func (d *decision) putAway(run string) {
+// eraseRun removes the rows of a run. The run's own row is removed immediately, so that the run is
+// read from its pack from now on.
+func (d *decision) eraseRun(run string) {
 	var rows []state.Row
 	for r := range d.RunRows(run) {
 		if rows = append(rows, r); len(rows) > d.sizes.Erase {
-			d.Put(&state.Sweep{ID: eraseOf(run), Kind: state.SweepErase, Subject: run})
+			d.Put(&state.Sweep{ID: eraseSweepID(run), Kind: state.SweepErase, Subject: run})
 			d.Delete(d.Run(run))
 			return
 		}
@@ -184,9 +189,9 @@ func (d *decision) putAway(run string) {
 	}
 }
 
-func eraseOf(run string) string { return "erase " + run }
+func eraseSweepID(run string) string { return "erase " + run }
 
-// sweepErase removes the rows of a run that has been put away.
+// sweepErase removes the remaining rows of a packed run.
 func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 	var rows []state.Row
 	for r := range d.RunRows(s.Subject) {
@@ -200,8 +205,8 @@ func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 	return len(rows), len(rows) < limit
 }
 
-// keep makes a value available by its cache key, unless one that was made and completed later is there. It takes the place of those
-// that were made and completed before.
+// keep makes a value available under its cache key, unless a value that was created and completed
+// later exists. It replaces values that were created and completed earlier.
 func (d *decision) keep(k *KeptValue) {
 	var older []*state.Kept
 	for old := range d.Kept(k.Workspace, k.Key) {
@@ -218,7 +223,7 @@ func (d *decision) keep(k *KeptValue) {
 	d.Put(&state.Kept{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value})
 }
 
-// kept is the newest value for a first attempt that was kept of a packed execution, nil when there is none.
+// kept returns the newest kept value of a packed execution that a first attempt can use, or nil.
 func (d *decision) kept(e *state.Execution, key string, age *int64) (newest *state.Kept) {
 	for w := range d.Lineage(e.Workspace) {
 		for k := range d.Kept(w.ID, key) {
@@ -234,11 +239,12 @@ func (d *decision) kept(e *state.Execution, key string, age *int64) (newest *sta
 	return newest
 }
 
-var aStream = regexp.MustCompile(`"type"\s*:\s*"stream"`)
+var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
 
-// unreadable tells whether a kept value has a stream whose items have been removed with their run.
+// unreadable reports whether a kept value refers to a stream whose items were removed with their
+// run.
 func (d *decision) unreadable(k *state.Kept) bool {
-	if !aStream.Match(k.Value.Data) {
+	if !streamValuePattern.Match(k.Value.Data) {
 		return false
 	}
 	run := state.RunOf(k.Execution)
@@ -246,7 +252,7 @@ func (d *decision) unreadable(k *state.Kept) bool {
 	return d.Run(run) == nil && (pack == nil || !pack.Has(run))
 }
 
-// ForgetRuns removes packed runs for good, as retention says. Their ids are not given again.
+// ForgetRuns permanently removes packed runs under the retention policy. Their IDs are not reused.
 type ForgetRuns struct {
 	Pack string
 	Runs []string
@@ -255,7 +261,7 @@ type ForgetRuns struct {
 func (r *ForgetRuns) decide(d *decision) (Answer, error) {
 	old := d.Pack(r.Pack)
 	if old == nil {
-		return Answer{}, nil // a repeat
+		return Answer{}, nil // a duplicate
 	}
 	gone := map[string]bool{}
 	for _, run := range r.Runs {
@@ -273,28 +279,29 @@ func (r *ForgetRuns) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	pack := *old
-	pack.Runs, pack.Removed = state.Lines(stay...), state.Lines(append(removed, old.Gone()...)...)
+	pack.Runs, pack.Removed = state.Lines(stay...), state.Lines(append(removed, old.RemovedRuns()...)...)
 	d.putPack(&pack)
 	return Answer{}, nil
 }
 
-// MergePacks puts one pack in the place of several of the same workspace, whose runs it has.
+// MergePacks replaces several packs of one workspace with a single pack that contains their runs.
 type MergePacks struct {
 	File PackFile
 	From []MergedPack
 }
 
-// MergedPack is what a pack gives to a new one.
+// MergedPack describes one source pack of a merge.
 type MergedPack struct {
 	Pack string
-	// Runs that the new pack has of it; those that have left it meanwhile are not read from the new one either.
+	// Runs are the runs copied into the new pack. Those that have since left the source pack are
+	// not read from the new one either.
 	Runs []string
 }
 
 func (r *MergePacks) decide(d *decision) (Answer, error) {
 	pack := r.File.row("")
 	if d.Pack(pack.ID) != nil {
-		return Answer{}, nil // a repeat
+		return Answer{}, nil // a duplicate
 	}
 	var runs, removed []string
 	for _, from := range r.From {
@@ -302,7 +309,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 		if old == nil || pack.Workspace != "" && old.Workspace != pack.Workspace {
 			return Answer{}, refuse(CodeBadRequest, "pack %s is not there to be merged", from.Pack)
 		}
-		has := map[string]bool{} // a run may have left for another of the packs, as another version of itself
+		has := map[string]bool{} // a run may have moved to another of the packs, as a different version
 		for _, run := range from.Runs {
 			has[run] = true
 		}
@@ -313,7 +320,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 			}
 			runs = append(runs, run)
 		}
-		removed = append(removed, old.Gone()...)
+		removed = append(removed, old.RemovedRuns()...)
 		d.Delete(old)
 	}
 	pack.Runs, pack.Removed = state.Lines(runs...), state.Lines(removed...)

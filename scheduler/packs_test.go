@@ -166,7 +166,7 @@ func TestALargeRunIsErasedBitByBit(t *testing.T) {
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{part}})
 	rest.Rows = rows[100:]
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{rest}})
-	if diff := cmp.Diff(rows, r.written(run)[run], encoded); diff != "" || r.store.View().Sweep(eraseOf(run)) != nil {
+	if diff := cmp.Diff(rows, r.written(run)[run], encoded); diff != "" || r.store.View().Sweep(eraseSweepID(run)) != nil {
 		t.Errorf("it came back changed: %s", diff)
 	}
 }
@@ -287,7 +287,7 @@ func TestForgottenRunsAndMergedPacks(t *testing.T) {
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{runs[0], "Rnone", runs[2]}})
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{runs[0]}})
 	p := r.store.View().Pack("P1")
-	if p.Has(runs[0]) || !p.Lost(runs[0]) || !p.Has(runs[1]) || p.Lost("Rnone") {
+	if p.Has(runs[0]) || !p.HasRemoved(runs[0]) || !p.Has(runs[1]) || p.HasRemoved("Rnone") {
 		t.Errorf("%+v", p)
 	}
 	r.refused(CodeNotFound, &RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: runs[0] + ":1"})
@@ -302,7 +302,7 @@ func TestForgottenRunsAndMergedPacks(t *testing.T) {
 		t.Errorf("%s; %s", diff, r.packed(runs[0]))
 	}
 	r.ok(&ForgetRuns{Pack: "P3", Runs: runs})
-	if p := r.store.View().Pack("P3"); p.BlobKey != "" || len(p.Gone()) != 4 || p.Count() != 0 {
+	if p := r.store.View().Pack("P3"); p.BlobKey != "" || len(p.RemovedRuns()) != 4 || p.Count() != 0 {
 		t.Errorf("%+v", p)
 	}
 }

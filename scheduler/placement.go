@@ -10,9 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// place gives queued executions to agents: first what others wait for, then by priority and time, in turn between targets; to the least
-// loaded agent that serves it. Work is proportional to the classes that have something queued and to what is placed, whatever the
-// backlog.
+// place assigns queued executions to agents. Executions that others wait for come first, then the
+// rest by priority and time, round-robin between targets. Each goes to the least loaded agent that
+// serves it. The cost is proportional to the number of non-empty classes and of placed executions,
+// regardless of the backlog.
 func (b *batch) place() {
 	p := newPlacer(b.scratch.View(), b.Soft, b.Now)
 	defer p.close()
@@ -20,8 +21,8 @@ func (b *batch) place() {
 		if p.limits != nil {
 			b.out.Again = p.limits.reopens
 		}
-		if p.stock != nil && len(p.stock.kept) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+lookAgain) {
-			b.out.Again = b.Now + lookAgain
+		if p.stock != nil && len(p.stock.reserved) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
+			b.out.Again = b.Now + reservationRecheckInterval
 		}
 	}()
 	for _, change := range p.gates {
@@ -42,7 +43,7 @@ func (b *batch) place() {
 		}
 		err := b.try(func(d *decision) error {
 			if m.gate != nil {
-				return d.standBehind(m.execution, m.gate)
+				return d.waitAtGate(m.execution, m.gate)
 			}
 			return d.assign(m)
 		})
@@ -56,10 +57,12 @@ func (b *batch) place() {
 	}
 }
 
-// lookAgain is after how many milliseconds placement looks whether memory is still kept for an overdue execution.
-const lookAgain = 60_000
+// reservationRecheckInterval is the time, in milliseconds, after which placement checks whether
+// memory is still reserved for an overdue execution.
+const reservationRecheckInterval = 60_000
 
-// assign gives an execution to a session. It holds the names and resources that it needs until nothing of it is alive.
+// assign assigns an execution to a session. The execution holds its limits and resources until none
+// of its processes is alive.
 func (d *decision) assign(m move) error {
 	e, s := m.execution, m.to.session
 	if d.underCancel(e) {
@@ -67,13 +70,13 @@ func (d *decision) assign(m move) error {
 	}
 	given := *e
 	given.Session, given.Node, given.AssignedAt = s.ID, s.Node, d.now
-	runsFrom(&given, s)
+	recordFiles(&given, s)
 	d.Put(&given)
 	tally := &state.Tally{Session: s.ID, Executions: 1}
 	if before := d.Tally(s.ID); before != nil {
 		tally.Executions += before.Executions
 	}
-	d.Put(tally) // once for all that the batch gives to the session
+	d.Put(tally) // written once for all of the batch's assignments to the session
 	served := d.Served(e.Workspace, e.Module, e.Target)
 	served.At = d.now
 	d.Put(&served)
@@ -86,7 +89,7 @@ func (d *decision) assign(m move) error {
 	if m.served != nil {
 		d.Put(m.served) // the other names come first now
 	}
-	d.tell(EventAssigned, s.ID, e.ID())
+	d.emit(EventAssigned, s.ID, e.ID())
 	return nil
 }
 
@@ -94,7 +97,7 @@ func (d *decision) assign(m move) error {
 type candidate struct {
 	session *state.Session
 	soft    SoftSession
-	needs   map[state.Class]state.Amounts // of its targets, nil for nothing
+	needs   map[state.Class]state.Amounts // by target; nil if none needs resources
 }
 
 func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
@@ -105,7 +108,7 @@ func (c *candidate) takes(e *state.Execution) bool {
 	return c.free() && (e.Tier != state.TierRoot || c.soft.Roots < RootsPerSlot*c.session.Slots)
 }
 
-// needsOf gives the resources that an execution needs there.
+// needsOf returns the resources that e needs on this agent.
 func (c *candidate) needsOf(e *state.Execution) state.Amounts {
 	if c.needs == nil {
 		return nil
@@ -117,33 +120,37 @@ func (c *candidate) needsOf(e *state.Execution) state.Amounts {
 type placer struct {
 	view       *state.View
 	soft       Soft
-	candidates map[string][]*candidate // by workspace, those of one by session id
+	candidates map[string][]*candidate // by workspace, sorted by session ID
 	open       []string                // workspaces in which something may be placed, sorted
 	limits     *Limits
-	stock      *rooms // nil until something needs a resource or is expected to use much memory
+	stock      *capacity // nil until something needs a resource or is expected to use much memory
 	heads      queueHeap
 	left       []unplaced // the first of each kind
-	more       bool       // something was left for the next batch
-	// gates are changes of those that were looked at. gated says that more of them may open once something was placed.
+	more       bool       // work remains for the next batch
+	// gates holds the pending changes to the gates that were checked. gated reports that more gates
+	// may open once something has been placed.
 	gates []func(*decision) error
 	gated bool
-	// served is when each target was served last, so that many calls of one do not hold up those of another.
+	// served records when each target was last served, so that many calls of one target do not
+	// starve another.
 	served map[state.Class]*state.Served
 	now    int64
 }
 
-// move is what becomes of a queued execution: it is given to an agent, or has to wait behind the full limit of a name.
+// move is the placement decision for a queued execution: it is assigned to an agent or waits behind
+// a full limit.
 type move struct {
 	execution *state.Execution
 	to        *candidate
-	names     []string        // that it needs
+	names     []string        // limits that apply to it
 	hold      *state.Hold     // nil if it needs nothing
-	starts    []*state.Starts // of the names with a rate, when it has started
+	starts    []*state.Starts // updated rows of its rate limits
 	gate      *state.Gate
-	served    *state.Gate // behind which it has waited
+	served    *state.Gate // the gate it waited behind
 }
 
-// maxBehind is how many executions of a class are moved behind full limits in one batch, so that they do not hold up other classes.
+// maxBehind is the maximum number of executions of a class that are moved behind full limits in one
+// batch, so that they do not delay other classes.
 const maxBehind = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
@@ -153,7 +160,7 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 			c := &candidate{s, soft.Sessions[id], needsOf(s)}
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
 			if c.needs != nil && p.stock == nil {
-				p.stock = newRooms(v, now)
+				p.stock = newCapacity(v, now)
 			}
 		}
 	}
@@ -175,7 +182,8 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 	return p
 }
 
-// openWorkspaces are those, sorted, in which something may be placed: active, with a free agent.
+// openWorkspaces returns the sorted IDs of the workspaces in which something may be placed: those
+// that are active and have a free agent.
 func (p *placer) openWorkspaces() (ids []string) {
 	for id, candidates := range p.candidates {
 		if w := p.view.Workspace(id); w != nil && w.State == state.WorkspaceActive && slices.ContainsFunc(candidates, (*candidate).free) {
@@ -186,14 +194,14 @@ func (p *placer) openWorkspaces() (ids []string) {
 	return ids
 }
 
-// classFrom is the first class at or behind a place that is in an open workspace; false when there is none. What waits in
-// other workspaces is passed over with one seek.
+// classFrom returns the first class at or after a queue position that is in an open workspace, or
+// false if there is none. The queues of other workspaces are skipped with one seek.
 func (p *placer) classFrom(place string) (state.Class, bool) {
 	c, ok := p.view.ClassFrom(place)
 	for ok {
 		n, open := slices.BinarySearch(p.open, c.Workspace)
 		switch {
-		case open && c.Behind != "": // openGates looks there
+		case open && c.Behind != "": // handled by openGates
 			p.makeGates(c)
 			c, ok = p.view.ClassFrom(c.Past(""))
 			continue
@@ -207,9 +215,9 @@ func (p *placer) classFrom(place string) (state.Class, bool) {
 	return state.Class{}, false
 }
 
-// fitting gives the free agents that may run a class, and the place behind it. When there are none, it is the place
-// behind all classes that fail for the same reason, so that however many requirement sets ask for a tag that no agent
-// has, they cost one seek.
+// fitting returns the free agents that may run a class, and the queue position after the class. If
+// there are no such agents, the position is after all classes that fail for the same reason, so
+// that any number of requirement sets with a tag that no agent has cost one seek.
 func (p *placer) fitting(c state.Class) (fit []*candidate, past string) {
 	var serving []*candidate
 	for _, a := range p.candidates[c.Workspace] {
@@ -223,10 +231,10 @@ func (p *placer) fitting(c state.Class) (fit []*candidate, past string) {
 	required, text := state.ParseRequires(c.Requires), ""
 	for _, r := range required {
 		if r.Name == SameNode && nodeGone(p.view, c.Workspace, r.Values[0]) {
-			p.gates, p.more = append(p.gates, func(d *decision) error { d.giveUp(c); return nil }), true
+			p.gates, p.more = append(p.gates, func(d *decision) error { d.abandonClass(c); return nil }), true
 			return nil, c.Next()
 		}
-		if !slices.ContainsFunc(serving, func(a *candidate) bool { return knows(a.session, r.Name) }) {
+		if !slices.ContainsFunc(serving, func(a *candidate) bool { return hasTag(a.session, r.Name) }) {
 			return nil, c.Past(text + r.Name + ":")
 		}
 		text += state.Tags{r.Name: r.Values}.Text()
@@ -245,8 +253,9 @@ func (p *placer) fitting(c state.Class) (fit []*candidate, past string) {
 	return fit, c.Next()
 }
 
-// giveUp ends what only the node of its caller was to run. That node is gone, with the caller and its files, so another attempt could not start either.
-func (d *decision) giveUp(c state.Class) {
+// abandonClass abandons queued executions that only their caller's node may run. That node is gone,
+// along with the caller and its files, so another attempt could not start either.
+func (d *decision) abandonClass(c state.Class) {
 	ended := 0
 	for e := range d.Queue(c) {
 		d.end(e, &state.Result{Type: state.ResultAbandoned, Reason: "the node of its caller was lost before it could start there (same_node=True)"}, nil, 0)
@@ -262,22 +271,23 @@ func (p *placer) close() {
 	}
 }
 
-// next takes the execution that is to be placed next, and the agent for it; false when there is none or no agent is free. A
-// class from which no agent can take any more is dropped with all that stands behind its head.
+// next returns the next execution to place and the agent for it, or false if there is none or no
+// agent is free. When no agent can take more from a class, the rest of its queue is skipped.
 func (p *placer) next() (m move, ok bool) {
 	for len(p.heads) > 0 {
 		h := p.heads[0]
 		e := h.head
 		wants := demandOf(p.view, e, *p.target(e))
 		var a *candidate
-		short := slices.Contains(h.short, wants.appetite)
+		short := slices.Contains(h.short, wants.demandKind)
 		if !short {
 			if a, short = p.choose(h.fit, wants, false); short {
-				h.short, p.left = append(h.short, wants.appetite), append(p.left, unplaced{wants, h.fit})
+				h.short, p.left = append(h.short, wants.demandKind), append(p.left, unplaced{wants, h.fit})
 			}
 		}
-		// Behind a root that is held back by the cap stand only roots: tiers are the first order of a queue. Behind one that is short of memory, there
-		// may be one that needs less, or that others wait for.
+		// A root that is held back by the cap is followed only by roots, because a queue is ordered
+		// by tier first. An execution that is short of memory may be followed by one that needs
+		// less, or that others wait for.
 		passed := short && h.passed < maxBehind
 		if a == nil && !passed || p.limits.closed(e.Class()) || h.moved == maxBehind {
 			p.more = p.more || h.moved == maxBehind
@@ -296,7 +306,7 @@ func (p *placer) next() (m move, ok bool) {
 		} else {
 			heap.Pop(&p.heads)
 		}
-		if passed || !p.alone(e) {
+		if passed || !p.earlierAttemptsGone(e) {
 			continue
 		}
 		if m = p.moveOf(wants, a); m.gate != nil {
@@ -304,17 +314,18 @@ func (p *placer) next() (m move, ok bool) {
 		}
 		return m, true
 	}
-	return p.nextBeyond()
+	return p.nextOvercommitted()
 }
 
-// nextBeyond takes an execution that has to start beside others that wait, although there is no room. It comes after all that fit. The newest comes first,
-// because a caller is older than its calls: if callers came first, they would pile up.
-func (p *placer) nextBeyond() (m move, ok bool) {
+// nextOvercommitted returns an execution that must start alongside waiting executions even though
+// there is not enough memory. It comes after all executions that fit. The newest comes first
+// because a caller is older than its calls; if callers came first, they would pile up.
+func (p *placer) nextOvercommitted() (m move, ok bool) {
 	slices.SortStableFunc(p.left, func(a, b unplaced) int {
 		return cmp.Or(cmp.Compare(waitsSince(b.Execution), waitsSince(a.Execution)), cmp.Compare(b.Step, a.Step))
 	})
 	for _, one := range p.left {
-		if a, _ := p.choose(one.fit, one.demand, true); a != nil && !p.limits.closed(one.Class()) && p.alone(one.Execution) {
+		if a, _ := p.choose(one.fit, one.demand, true); a != nil && !p.limits.closed(one.Class()) && p.earlierAttemptsGone(one.Execution) {
 			p.left, p.more = nil, true // others may be next, on other nodes
 			p.serve(one.Execution)
 			return p.moveOf(one.demand, a), true
@@ -323,13 +334,14 @@ func (p *placer) nextBeyond() (m move, ok bool) {
 	return move{}, false
 }
 
-// unplaced is an execution for which no agent had the memory.
+// unplaced is an execution for which no agent had enough memory.
 type unplaced struct {
 	demand
 	fit []*candidate
 }
 
-// moveOf gives an execution to an agent, unless the limit of a name is full.
+// moveOf returns the move that assigns an execution to an agent, or queues it behind a gate if one
+// of its limits is full.
 func (p *placer) moveOf(wants demand, a *candidate) move {
 	e := wants.Execution
 	m := move{execution: e, to: a, names: p.limits.Of(e)}
@@ -341,7 +353,7 @@ func (p *placer) moveOf(wants demand, a *candidate) move {
 		given.expects = bytes
 	}
 	m.hold = given.hold(e, a.session.ID, m.names)
-	if name := p.limits.behind(e.Workspace, m.names); name != "" {
+	if name := p.limits.firstFull(e.Workspace, m.names); name != "" {
 		m.gate = p.limits.gate(e.Class().Untagged(), name)
 		return m
 	}
@@ -352,7 +364,7 @@ func (p *placer) moveOf(wants demand, a *candidate) move {
 	return m
 }
 
-// target is what is remembered of the target of an execution, as this batch has changed it.
+// target returns the row of an execution's target, including the changes made in this batch.
 func (p *placer) target(e *state.Execution) *state.Served {
 	class := e.Class().Untagged()
 	if p.served[class] == nil {
@@ -362,18 +374,19 @@ func (p *placer) target(e *state.Execution) *state.Served {
 	return p.served[class]
 }
 
-// turn of an execution among those of other classes.
+// turn returns the sort key of an execution relative to those of other classes.
 func (p *placer) turn(e *state.Execution) int64 { return e.Turn(p.target(e).At) }
 
-// serve notes the turn of a target, so that others come first next time.
+// serve records that a target has had its turn, so that other targets come first next time.
 func (p *placer) serve(e *state.Execution) {
 	target := p.target(e)
 	target.At = max(target.At, p.now) + 1
 }
 
-// alone tells whether no earlier attempt of the step in its workspace can still be alive: its agent said so, its lease has run
-// out, or its session is no more (RULES.md 1).
-func (p *placer) alone(e *state.Execution) bool {
+// earlierAttemptsGone reports whether no earlier attempt of the step in its workspace can still be
+// alive: its agent has reported its end, its lease has expired, or its session no longer exists
+// (RULES.md 1).
+func (p *placer) earlierAttemptsGone(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return true
 	}
@@ -381,13 +394,14 @@ func (p *placer) alone(e *state.Execution) bool {
 		if before.Session == "" {
 			continue // it never ran
 		}
-		// The latest that ran speaks for all: it was placed when those before it were gone.
+		// Checking the latest attempt that ran suffices: it was placed only after those before it
+		// were gone.
 		return gone(p.view, p.soft, before)
 	}
 	return true
 }
 
-// gone tells whether nothing can be alive of an execution that was given to a session.
+// gone reports whether no process of an assigned execution can still be alive.
 func gone(v *state.View, soft Soft, e *state.Execution) bool {
 	session := v.Session(e.Session)
 	if session == nil || e.Lease == state.LeaseOver {
@@ -399,12 +413,14 @@ func gone(v *state.View, soft Soft, e *state.Execution) bool {
 	return soft.Silence != nil && soft.Silence(e.Session) >= LeaseOf(session, e)
 }
 
-// choose the least loaded agent of those that take the execution and have the resources for it. It prefers one that has the files of the run, then one of
-// another node than the attempt before it failed on; ties go by rendezvous hash, so that they spread. If there is none, it tells whether memory is the reason. With beside, it
-// may take one whose memory is held by executions that wait.
-func (p *placer) choose(among []*candidate, wants demand, beside bool) (best *candidate, noMemory bool) {
+// choose returns the least loaded agent among those that accept the execution and have the
+// resources for it. It prefers an agent that has the run's files, then one on a different node than
+// the one where the previous attempt failed. Ties are spread by rendezvous hashing. If there is no
+// such agent, noMemory reports whether memory is the reason. If overcommit is set, choose may
+// return an agent whose memory is held by waiting executions.
+func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best *candidate, noMemory bool) {
 	if wants.expected > 0 && p.stock == nil {
-		p.stock = newRooms(p.view, p.now)
+		p.stock = newCapacity(p.view, p.now)
 	}
 	e, avoid := wants.Execution, ""
 	for before := range earlier(p.view, e) {
@@ -414,7 +430,7 @@ func (p *placer) choose(among []*candidate, wants demand, beside bool) (best *ca
 		break
 	}
 	var short []*candidate // of memory
-	for _, c := range p.seeing(among, e) {
+	for _, c := range p.filterByVisibility(among, e) {
 		if !c.takes(e) || best != nil && !c.before(best, e, avoid) {
 			continue
 		}
@@ -438,7 +454,7 @@ func (p *placer) choose(among []*candidate, wants demand, beside bool) (best *ca
 		return best, false
 	}
 	last, shared := p.stock.lastResort(wants)
-	if shared && !beside {
+	if shared && !overcommit {
 		return nil, true
 	}
 	if i := slices.IndexFunc(short, func(c *candidate) bool { return last != nil && c.session.ID == last.ID }); i >= 0 {
@@ -469,11 +485,11 @@ func (p *placer) taken(m move) {
 	p.limits.take(m.execution.Workspace, m.names)
 	if p.stock != nil {
 		p.stock.take(m.hold)
-		p.stock.kept = nil // the overdue one may have started
+		p.stock.reserved = nil // the overdue one may have started
 		clear(p.stock.waits)
 	}
 	for _, s := range m.starts {
-		p.limits.starts[nameOf{s.Workspace, s.Name}] = s
+		p.limits.starts[limitKey{s.Workspace, s.Name}] = s
 	}
 }
 
@@ -484,11 +500,12 @@ type queueHead struct {
 	fit  []*candidate
 	next func() (*state.Execution, bool)
 	stop func()
-	// moved is how many of the class had to wait behind the limit of a name.
+	// moved is the number of executions of the class that were moved behind a limit.
 	moved int
-	// passed is how many were left in the queue because memory is short, and short has their kinds.
+	// passed is the number of executions left in the queue for lack of memory, and short holds
+	// their kinds.
 	passed int
-	short  []appetite
+	short  []demandKind
 }
 
 type queueHeap []*queueHead
@@ -503,10 +520,10 @@ func (h *queueHeap) Pop() any {
 	return last
 }
 func (h queueHeap) Less(i, j int) bool {
-	a, b := h[i].head, h[j].head // the turns as they were when these came to the head
+	a, b := h[i].head, h[j].head // turns as of when these reached the head
 	return cmp.Or(
 		cmp.Compare(h[i].turn, h[j].turn),
-		cmp.Compare(a.Turn(0), b.Turn(0)), // of one target
+		cmp.Compare(a.Turn(0), b.Turn(0)), // within one target
 		cmp.Compare(a.Order, b.Order),
 		cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step), cmp.Compare(a.Attempt, b.Attempt),
 	) < 0

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// assigned gives what the latest step gave away, as "session execution".
+// assigned returns what the latest step gave away, as "session execution".
 func (r *rig) assigned() (out []string) {
 	for _, e := range r.last.Events {
 		if e.Kind == EventAssigned {
@@ -218,8 +218,8 @@ func (r *rig) serveOnly(c state.Class) {
 	r.soft.Sessions["S1"] = SoftSession{Serves: map[state.Class]bool{c: true}}
 }
 
-// Rules 2.2: work is proportional to what is placed, not to what waits: a class that no agent serves costs one seek, and of
-// a class that is served only the head is read.
+// Rules 2.2: work is proportional to what is placed, not to what waits: a class that no agent
+// serves costs one seek, and of a class that is served only the head is read.
 func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it counts allocations
 	step := func(backlog int) float64 {
 		r := newRig(t)
@@ -329,7 +329,7 @@ func TestPriorities(t *testing.T) {
 	r.refused(CodeBadRequest, q)
 }
 
-// A new run lets the calls of others go first, but not for ever, nor if its priority is higher.
+// A new run lets the calls of others go first, but not forever, nor if its priority is higher.
 func TestManyCallsDoNotKeepOutANewRun(t *testing.T) {
 	t.Parallel()
 	for priority, want := range map[int]int{state.NormalPriority: state.NewRunsWait / 10_000, state.NormalPriority + 1: 0} {
@@ -357,7 +357,8 @@ func TestManyCallsDoNotKeepOutANewRun(t *testing.T) {
 	}
 }
 
-// The priority of a run is that of its submission or schedule, otherwise that of its workflow. What it calls has the same.
+// The priority of a run is that of its submission or schedule, otherwise that of its workflow. What
+// it calls has the same.
 func TestWherePrioritiesComeFrom(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

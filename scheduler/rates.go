@@ -11,21 +11,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// periods are the units in which rates are written, the longest first, with their milliseconds.
+// periods lists the units of rates, longest first, with their lengths in milliseconds.
 var periods = []struct {
 	letter, word string
 	ms           int64
 }{{"d", "day", 86_400_000}, {"h", "hour", 3_600_000}, {"m", "minute", 60_000}, {"s", "second", 1000}}
 
-// rateText is how a rate is written: 10/m, or 100/15m.
-var rateText = regexp.MustCompile(`^([1-9][0-9]{0,6})/([1-9][0-9]{0,4})?([smhd])$`)
+// ratePattern matches a rate such as 10/m or 100/15m.
+var ratePattern = regexp.MustCompile(`^([1-9][0-9]{0,6})/([1-9][0-9]{0,4})?([smhd])$`)
 
-// maxPeriod is the longest period of a rate, milliseconds.
+// maxPeriod is the longest period of a rate, in milliseconds.
 const maxPeriod = 31 * 86_400_000
 
-// ParseRate reads a rate such as 10/m.
+// ParseRate parses a rate such as 10/m.
 func ParseRate(text string) (*state.Rate, error) {
-	parts := rateText.FindStringSubmatch(text)
+	parts := ratePattern.FindStringSubmatch(text)
 	if parts == nil {
 		return nil, refuse(CodeBadRequest, "%q is not a rate: write a number and a time, such as 10/m or 100/15m. The units are s, m, h and d", text)
 	}
@@ -40,7 +40,7 @@ func ParseRate(text string) (*state.Rate, error) {
 	return r, CheckRate(r)
 }
 
-// CheckRate says what is wrong with a rate; nil is none, and right.
+// CheckRate returns an error if a rate is invalid. A nil rate means no rate limit and is valid.
 func CheckRate(r *state.Rate) error {
 	switch {
 	case r == nil:
@@ -52,8 +52,8 @@ func CheckRate(r *state.Rate) error {
 	return nil
 }
 
-// RateText writes a rate as ParseRate reads it, "" for none.
-func RateText(r *state.Rate) string {
+// FormatRate formats a rate in the syntax that ParseRate accepts. It returns "" for nil.
+func FormatRate(r *state.Rate) string {
 	if r == nil {
 		return ""
 	}
@@ -75,13 +75,15 @@ func periodOf(r *state.Rate) (n int64, letter, word string) {
 
 func sameRate(a, b *state.Rate) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// slower tells whether a rate allows less than another: on average, or at once.
+// slower reports whether rate a allows fewer starts than b: on average or, if that is equal, in a
+// burst.
 func slower(a, b *state.Rate) bool {
 	return cmp.Or(cmp.Compare(int64(a.Count)*b.Period, int64(b.Count)*a.Period), cmp.Compare(a.Count, b.Count)) < 0
 }
 
-// opens is the log time from which another execution may start, 0 if one may now.
-func opens(s *state.Starts, r *state.Rate, now int64) int64 {
+// nextAllowedStart returns the log time from which another execution may start, or 0 if one may
+// start now.
+func nextAllowedStart(s *state.Starts, r *state.Rate, now int64) int64 {
 	if s == nil || r == nil {
 		return 0
 	}
@@ -97,16 +99,17 @@ func opens(s *state.Starts, r *state.Rate, now int64) int64 {
 	return 0
 }
 
-// partsOfPeriod keeps the row of a name small, whatever its rate: the starts within a hundredth of the period count as if all had been at
-// the time of the last.
-const partsOfPeriod = 100
+// bucketsPerPeriod keeps the row of a rate limit small regardless of the rate. Starts within one
+// hundredth of the period count as if they had all happened at the time of the last.
+const bucketsPerPeriod = 100
 
-// started adds a start. What was before the period of the rate is forgotten.
-func started(s *state.Starts, r *state.Rate, now int64) *state.Starts {
+// withStart returns a copy of s with one more start, and without the starts older than the rate's
+// period.
+func withStart(s *state.Starts, r *state.Rate, now int64) *state.Starts {
 	next := *s
 	next.Counts = slices.DeleteFunc(slices.Clone(s.Counts), func(c state.StartCount) bool { return c.At <= now-r.Period })
 	next.Until = now + r.Period
-	part, last := max(r.Period/partsOfPeriod, 1), len(next.Counts)-1
+	part, last := max(r.Period/bucketsPerPeriod, 1), len(next.Counts)-1
 	if last >= 0 && next.Counts[last].At/part == now/part {
 		next.Counts[last] = state.StartCount{At: now, N: next.Counts[last].N + 1}
 	} else {
@@ -115,31 +118,32 @@ func started(s *state.Starts, r *state.Rate, now int64) *state.Starts {
 	return &next
 }
 
-// start gives the rows that say of the names which have a rate that another execution starts.
+// start returns the rows that record another start for those names that have a rate limit.
 func (l *Limits) start(workspace string, names []string) (rows []*state.Starts) {
 	for _, name := range names {
 		if rate := l.Bound(workspace, name).Rate; rate != nil {
-			rows = append(rows, started(cmp.Or(l.startsOf(workspace, name), &state.Starts{Workspace: workspace, Name: name}), rate, l.now))
+			rows = append(rows, withStart(cmp.Or(l.startsOf(workspace, name), &state.Starts{Workspace: workspace, Name: name}), rate, l.now))
 		}
 	}
 	return rows
 }
 
 func (l *Limits) startsOf(workspace, name string) *state.Starts {
-	of := nameOf{workspace, name}
+	of := limitKey{workspace, name}
 	if _, known := l.starts[of]; !known {
 		l.starts[of] = l.view.Starts(workspace, name)
 	}
 	return l.starts[of]
 }
 
-// Opens is the log time from which the rate of a name lets another execution start, 0 if it does now.
+// Opens returns the log time from which the named rate limit allows another start, or 0 if it
+// allows one now.
 func (l *Limits) Opens(workspace, name string) int64 {
-	return opens(l.startsOf(workspace, name), l.Bound(workspace, name).Rate, l.now)
+	return nextAllowedStart(l.startsOf(workspace, name), l.Bound(workspace, name).Rate, l.now)
 }
 
-// forgetStarts drops what no rate looks back to any more.
-func (b *batch) forgetStarts() {
+// expireStarts deletes the start records that have left the window of their rate limit.
+func (b *batch) expireStarts() {
 	_ = b.try(func(d *decision) error {
 		n := 0
 		for s := range d.OldStarts() {
@@ -153,10 +157,10 @@ func (b *batch) forgetStarts() {
 	})
 }
 
-// maxCounted is how many that wait for a rate are counted.
+// maxCounted is the maximum number of executions counted as waiting for a rate limit.
 const maxCounted = 10_000
 
-// waiting counts what waits for a name, at most maxCounted.
+// waiting counts the executions that wait for the named limit, up to maxCounted.
 func (l *Limits) waiting(workspace, name string) (n int) {
 	for c, declared := range l.targets {
 		if c.Workspace != workspace || !slices.ContainsFunc(declared, func(d state.DeclaredLimit) bool { return Covers(d.Name, name) }) {
@@ -178,19 +182,20 @@ func (l *Limits) waiting(workspace, name string) (n int) {
 	return n
 }
 
-// starts says when the next execution that waits for a rate starts, and when the last if nothing else holds them up.
+// starts describes when the next execution that waits for a rate limit will start, and when the
+// last one will if nothing else delays them.
 func (y *Why) starts(workspace, name string) string {
-	of := nameOf{workspace, name}
+	of := limitKey{workspace, name}
 	if text, known := y.started[of]; known {
 		return text
 	}
 	l := y.limits
 	rate, s, at := l.Bound(workspace, name).Rate, l.startsOf(workspace, name), l.now
-	text := timeText(opens(s, rate, at))
+	text := timeText(nextAllowedStart(s, rate, at))
 	if n := l.waiting(workspace, name); n > 1 && n < maxCounted {
 		for range n {
-			at = max(at, opens(s, rate, at))
-			s = started(s, rate, at)
+			at = max(at, nextAllowedStart(s, rate, at))
+			s = withStart(s, rate, at)
 		}
 		text += fmt.Sprintf(", and the last of the %d that wait at about %s", n, timeText(at))
 	}

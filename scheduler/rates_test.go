@@ -25,20 +25,21 @@ func TestParseRate(t *testing.T) {
 			}
 			continue
 		}
-		if diff := cmp.Diff(want, r); diff != "" || err != nil || RateText(r) != text {
-			t.Errorf("%q: %v %v, written as %q", text, diff, err, RateText(r))
+		if diff := cmp.Diff(want, r); diff != "" || err != nil || FormatRate(r) != text {
+			t.Errorf("%q: %v %v, written as %q", text, diff, err, FormatRate(r))
 		}
 	}
 }
 
-// After any starts, another one is allowed as soon as the rate has room and never before, within a hundredth of the period.
+// After any starts, another one is allowed as soon as the rate has room and never before, within a
+// hundredth of the period.
 func TestRatesLookBackOnePeriod(t *testing.T) {
 	t.Parallel()
 	r := &state.Rate{Count: 3, Period: 1000}
 	s, now, times := &state.Starts{}, int64(100_000), []int64{}
 	for n := range 300 {
 		now += int64(n * 7919 % 600)
-		at := opens(s, r, now)
+		at := nextAllowedStart(s, r, now)
 		if at > 0 && at <= now {
 			t.Fatalf("opens at %d, which is not after %d", at, now)
 		}
@@ -49,13 +50,13 @@ func TestRatesLookBackOnePeriod(t *testing.T) {
 		if len(times) >= 3 && at > times[len(times)-3]+1000+10 {
 			t.Fatalf("opens at %d after %v: too late", at, times[len(times)-3:])
 		}
-		s, times = started(s, r, now), append(times, now)
+		s, times = withStart(s, r, now), append(times, now)
 	}
 	many := &state.Rate{Count: 10_000, Period: 1000}
 	for n := range int64(10_000) {
-		s = started(s, many, now+n/10)
+		s = withStart(s, many, now+n/10)
 	}
-	if len(s.Counts) > partsOfPeriod+1 {
+	if len(s.Counts) > bucketsPerPeriod+1 {
 		t.Errorf("the row has %d entries", len(s.Counts))
 	}
 }

@@ -8,20 +8,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Readers says what may still begin to read a stream.
+// Readers classifies who may still start reading a stream.
 type Readers int
 
 const (
-	// ReadersNone: nothing has the stream any more.
+	// ReadersNone means that nothing refers to the stream any more.
 	ReadersNone Readers = iota
-	// ReadersClients: a run has returned the stream, so clients may read it.
+	// ReadersClients means that a run has returned the stream, so clients may read it.
 	ReadersClients
-	// ReadersTasks: something that has not ended may have it.
+	// ReadersTasks means that an unfinished execution may hold the stream.
 	ReadersTasks
 )
 
-// ReadersOf follows the streams that an execution writes from the results that name them to its callers, and from there to the arguments of
-// further calls. It takes a value that it cannot look into, such as one in a blob, for one that names them.
+// ReadersOf traces the streams that an execution writes, from the results that refer to them to its
+// callers, and from there to the arguments of further calls. A value that cannot be inspected, such
+// as one in a blob, is assumed to refer to them.
 func ReadersOf(v *state.View, writer *state.Execution) Readers {
 	h := holders{view: v, writer: writer, results: map[string]bool{}, seen: map[state.ExecutionID]bool{}}
 	for s := range v.StreamsOf(writer.ID().StepID()) {
@@ -44,22 +45,23 @@ func ReadersOf(v *state.View, writer *state.Execution) Readers {
 	return ReadersNone
 }
 
-// holders are the executions that have some streams.
+// holders finds the executions that hold a set of streams.
 type holders struct {
 	view     *state.View
 	writer   *state.Execution
 	names    [][]byte        // of the streams
-	results  map[string]bool // executions whose results name them
+	results  map[string]bool // executions whose results refer to them
 	open     []*state.Execution
 	seen     map[state.ExecutionID]bool
 	returned bool // to a client
 }
 
-// follow looks where an execution has passed the streams on. It tells whether the execution may still read them.
+// follow traces where an execution has passed the streams. It reports whether the execution may
+// still read them.
 func (h *holders) follow(e *state.Execution) (reads bool) {
 	last := Last(h.view, e.ID())
 	if last == nil {
-		h.returned = true // what it is linked to has been removed
+		h.returned = true // its link target has been removed
 		return false
 	}
 	if own := last.ID() == h.writer.ID(); !own && (last.Result == nil || writesStreams(h.view, last)) {
@@ -69,7 +71,7 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 	if last.ID().StepID() != steps[0] {
 		steps = append(steps, last.ID().StepID())
 	}
-	named := last.Result != nil && h.in(last.Result.Value)
+	named := last.Result != nil && h.mayRefer(last.Result.Value)
 	for _, step := range steps {
 		for range h.view.StreamsOf(step) {
 			named = named || step != h.writer.ID().StepID() // an item may be a stream
@@ -81,7 +83,7 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 	for _, step := range steps {
 		for attempt := range h.view.Attempts(step) {
 			for call := range h.view.Children(attempt.ID()) {
-				if slices.ContainsFunc(call.Arguments, func(a state.Value) bool { return h.in(&a) }) {
+				if slices.ContainsFunc(call.Arguments, func(a state.Value) bool { return h.mayRefer(&a) }) {
 					h.open = append(h.open, h.view.LatestAttempt(call.ID()))
 				}
 			}
@@ -90,7 +92,7 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 	return false
 }
 
-// returns notes which executions have got the result of an execution.
+// returns records which executions have received the result of last.
 func (h *holders) returns(last *state.Execution) {
 	for e := range Chain(h.view, last.ID()) {
 		h.results[e.ID().String()] = true
@@ -104,8 +106,8 @@ func (h *holders) returns(last *state.Execution) {
 	}
 }
 
-// in tells whether a value may name one of the streams.
-func (h *holders) in(v *state.Value) bool {
+// mayRefer reports whether a value may refer to one of the streams.
+func (h *holders) mayRefer(v *state.Value) bool {
 	if v == nil {
 		return false
 	}
@@ -115,7 +117,7 @@ func (h *holders) in(v *state.Value) bool {
 		slices.ContainsFunc(h.names, func(name []byte) bool { return bytes.Contains(v.Data, name) || bytes.Contains(exact, name) })
 }
 
-// writesStreams tells whether an execution has streams that have not ended.
+// writesStreams reports whether an execution has streams that have not ended.
 func writesStreams(v *state.View, e *state.Execution) bool {
 	for s := range v.StreamsOf(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
@@ -125,7 +127,7 @@ func writesStreams(v *state.View, e *state.Execution) bool {
 	return false
 }
 
-// WritingRuns are the runs with executions that have returned and still write streams.
+// WritingRuns returns the runs with executions that have returned but are still writing streams.
 func WritingRuns(v *state.View) map[string]bool {
 	runs := map[string]bool{}
 	for s := range v.Sessions() {

@@ -60,7 +60,8 @@ func TestReadersOf(t *testing.T) {
 	}
 }
 
-// What a called workflow has not returned is out of the reach of its caller, which may run for years.
+// What a called workflow has not returned is out of the reach of its caller, which may run for
+// years.
 func TestReadersBeyondACalledWorkflow(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[string]Readers{"1": ReadersNone, "": ReadersTasks} {

@@ -6,9 +6,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// recur makes nothing of a recurrent step's value nothing, and the attempt that follows it, in the same entry, after so many
-// milliseconds; nil when none follows. The interval counts from the end of the one before. Any other value
-// ends the recurrence.
+// recur turns a null value of a recurrent step into a recurred result, and creates the next attempt
+// in the same log entry. It returns that attempt and its delay in milliseconds, or nil if none
+// follows. The interval counts from the end of the previous attempt. Any other value ends the
+// recurrence.
 func (d *decision) recur(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	if result.Type != state.ResultValue || !isNull(result.Value) {
 		return nil, 0
@@ -18,17 +19,17 @@ func (d *decision) recur(e *state.Execution, result *state.Result) (next *state.
 		return nil, 0
 	}
 	if root := d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}); root.Result != nil && root.Result.Type.Failed() {
-		*result = state.Result{Type: state.ResultCancelled, Reason: "its run has failed, so it is called no more"} // it could go on for ever
+		*result = state.Result{Type: state.ResultCancelled, Reason: "its run has failed, so it is called no more"} // otherwise it could recur forever
 		return nil, 0
 	}
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Lap = next.Attempt
-	d.renew(next) // each round uses the version that is current by then
+	d.useCurrentCode(next) // each recurrence uses the version current at that time
 	*result = state.Result{Type: state.ResultRecurred, Retry: next.Attempt}
 	return next, step.Delay
 }
 
-// isNull tells the value null itself from a handle and all else.
+// isNull reports whether v is the null value itself, as opposed to a handle or any other value.
 func isNull(v *state.Value) bool {
 	if v == nil {
 		return true

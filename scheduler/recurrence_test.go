@@ -48,7 +48,8 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 	}
 }
 
-// Nothing can use the value of a recurrent call whose run has failed, and without an end it would be called for ever.
+// Nothing can use the value of a recurrent call whose run has failed, and without an end it would
+// be called forever.
 func TestARecurrenceEndsWithItsFailedRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -48,7 +48,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 		d.queue(next, step.Delay)
 		return next, nil
 	}
-	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // else a person has rerun it already
+	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // else a user has already rerun it
 		inner = d.attemptFor(parent, d.Step(inner.ID().StepID()), inner)
 		inner.KeepsFailures, inner.ForgetsFailures = keep, begun.ForgetsFailures
 		d.queue(inner, step.Delay)
@@ -58,11 +58,12 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	return next, nil
 }
 
-// attemptFor returns the attempt after latest, with the code that a new step of the caller would get.
+// attemptFor returns the attempt after latest, with the code that a new step of the caller would
+// get.
 func (d *decision) attemptFor(caller *state.Execution, s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.Expects = latest.Lap, expectsAfter(latest)
-	if d.renew(e); d.has(caller, s.Module) {
+	e.Lap, e.Expects = latest.Lap, expectedMemoryAfter(latest)
+	if d.useCurrentCode(e); d.codeHasModule(caller, s.Module) {
 		e.Code = caller.Code
 	}
 	return e

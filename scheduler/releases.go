@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// maxVersions is how many versions of a module's manifest are told apart.
+	// maxVersions is the number of versions of a module's manifest that are tracked.
 	maxVersions = 50
-	// maxNodes is how many nodes' last registrations of a module are remembered.
+	// maxNodes is the number of nodes whose latest registration of a module is tracked.
 	maxNodes = 100
 )
 
-// newest tells whether a manifest is the version of its module that was introduced last, which sets the module's schedules (RULES.md 7). A version is
-// introduced by the first registration of it, by a node that changes to it from the newest one, and by a person (node "").
+// newest reports whether a manifest is the most recently introduced version of its module, which
+// determines the module's schedules (RULES.md 7). A version is introduced by its first
+// registration, by a node that switches to it from the newest version, or by a user (node "").
 func (d *decision) newest(workspace string, m ModuleManifest, node string) bool {
 	version := versionOf(m)
 	r := &state.Release{Workspace: workspace, Module: m.Module}
@@ -40,7 +41,7 @@ func (d *decision) newest(workspace string, m ModuleManifest, node string) bool 
 	if node != "" && changes {
 		others := slices.DeleteFunc(slices.Clone(r.Nodes), func(n state.NodeRelease) bool { return n.Node == node })
 		r.Nodes = append(others, state.NodeRelease{Node: node, Version: version})
-		if len(r.Nodes) > maxNodes { // a worker has a new id after each start, so workers are forgotten before nodes
+		if len(r.Nodes) > maxNodes { // a worker gets a new ID at each start, so evict workers before nodes
 			worker := slices.IndexFunc(r.Nodes, func(n state.NodeRelease) bool { return strings.HasPrefix(n.Node, WorkerPrefix) })
 			r.Nodes = slices.Delete(r.Nodes, max(0, worker), max(0, worker)+1)
 		}
@@ -51,7 +52,7 @@ func (d *decision) newest(workspace string, m ModuleManifest, node string) bool 
 	return introduces || version == latest
 }
 
-// versionOf tells manifests apart.
+// versionOf returns a hash that identifies the version of a manifest.
 func versionOf(m ModuleManifest) string {
 	hash := xxhash.New()
 	for _, w := range m.Workflows {
@@ -60,8 +61,9 @@ func versionOf(m ModuleManifest) string {
 	return fmt.Sprintf("%016x", hash.Sum64())
 }
 
-// declare adds, changes and removes schedules, so that a module has those that its code declares. New ones may begin paused.
-func (d *decision) declare(workspace string, m ModuleManifest, paused bool) error {
+// declareSchedules adds, updates and removes schedules to match those that the module's code
+// declares. If paused is set, new schedules start out paused.
+func (d *decision) declareSchedules(workspace string, m ModuleManifest, paused bool) error {
 	for old := range d.DeclaredSchedules(workspace, m.Module) {
 		has := func(w WorkflowDefinition) bool { return w.Name == old.Plan.Target && w.Schedule != nil }
 		if !old.Removed && !slices.ContainsFunc(m.Workflows, has) {
@@ -92,7 +94,7 @@ func (d *decision) declare(workspace string, m ModuleManifest, paused bool) erro
 	return nil
 }
 
-// samePlan compares what code can declare.
+// samePlan reports whether two plans are equal in the fields that code can declare.
 func samePlan(a, b state.Plan) bool {
 	return a.Cron == b.Cron && a.Every == b.Every && a.Zone == b.Zone && cmp.Or(a.Overlap, state.OverlapSkip) == cmp.Or(b.Overlap, state.OverlapSkip) && a.CatchUp == b.CatchUp && a.Jitter == b.Jitter &&
 		a.Calendar == b.Calendar && a.FreeDay == b.FreeDay

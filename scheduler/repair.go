@@ -13,37 +13,41 @@ import (
 )
 
 const (
-	// CodeWouldRepeat: a repair would run steps again that have succeeded, and the request does not allow that.
+	// CodeWouldRepeat means that a repair would rerun steps that have succeeded, and the request
+	// does not allow that.
 	CodeWouldRepeat = "would_repeat"
-	// maxNote is how many characters the note of a repair has.
+	// maxNote is the maximum length of a repair note, in characters.
 	maxNote = 500
-	// maxCallers is how many callers above a step a repair runs again.
+	// maxCallers is the maximum number of callers above a step that a repair reruns.
 	maxCallers = 100
 )
 
-// RepairStep mends a step, and runs its callers again that have failed, up to the outermost workflow. They find the mended step in place of their call.
+// RepairStep repairs a step and reruns its failed callers, up to the outermost workflow. Their
+// calls resolve to the repaired step.
 //
-// With neither Arguments nor Result, the code was mended: the caller of a failed step is run again with the current version, and calls it anew.
+// If neither Arguments nor Result is set, the fix is in the code: the caller of the failed step is
+// rerun with the current version and makes the call again.
 type RepairStep struct {
-	// RequestID is a ULID: a repeat with the same one is answered alike.
+	// RequestID is a ULID. A duplicate request with the same ID gets the same answer.
 	RequestID       string
 	Workspace, Step string
-	// Arguments replace some of those of the step, for this attempt and all later ones.
+	// Arguments replace some of the step's arguments, for this attempt and all later ones.
 	Arguments []state.Argument
-	// Result is handed in instead of running the step.
+	// Result, if set, is used as the step's value instead of running it.
 	Result *state.Value
 	Note   string
-	// Alone leaves the workflow as it is. Tasks between it and the step are run again.
+	// Alone prevents the workflow from being rerun. Tasks between it and the step are still rerun.
 	Alone bool
-	// Repeat allows that steps run again which have succeeded.
+	// Repeat allows steps that have succeeded to run again.
 	Repeat bool
-	// Check only says whether the request would be refused.
+	// Check makes the request a dry run that only reports whether it would be refused.
 	Check bool
 }
 
-func (r *RepairStep) byHand() bool { return len(r.Arguments) > 0 || r.Result != nil }
+func (r *RepairStep) manual() bool { return len(r.Arguments) > 0 || r.Result != nil }
 
-// decide answers with the new attempt, and with the outermost run that goes on, "" if no workflow was run again.
+// decide answers with the new attempt and the outermost run that continues, or "" if no workflow
+// was rerun.
 func (r *RepairStep) decide(d *decision) (Answer, error) {
 	if known, err := d.seen(r.RequestID); known != "" || err != nil {
 		execution, run, _ := strings.Cut(known, " ")
@@ -60,21 +64,21 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 	var below *state.Execution
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())
-		if step.MemoKey == "" && step.Parent != "" && (r.byHand() || i < len(chain)-1) {
+		if step.MemoKey == "" && step.Parent != "" && (r.manual() || i < len(chain)-1) {
 			step.MemoKey = repairedKey(step.Module, step.Target, step.Arguments)
 		}
 		var repair *state.Repair
 		if i == 0 {
 			r.dropAdded(d, &step, old)
-			repair = r.mend(&step)
+			repair = r.applyTo(&step)
 			d.keepOutOfBatches(&step)
 		}
 		d.Put(&step)
-		e := d.nextByHand(&step, old)
+		e := d.newManualAttempt(&step, old)
 		e.Repair = repair
 		switch {
 		case i == 0 && r.Result != nil:
-			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // it is no result of the code, so other runs do not get it
+			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // not computed by the code, so other runs must not reuse it
 			d.end(e, &state.Result{Type: state.ResultValue, Value: r.Result}, nil, 0)
 		case below != nil && below.Run != e.Run:
 			e.Wait = state.WaitNone
@@ -94,13 +98,13 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 	return answer, nil
 }
 
-// chain gives the latest attempts of the steps that get another one, the innermost first.
+// chain returns the latest attempts of the steps that get a new attempt, innermost first.
 func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
 		return nil, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not the id of a step", Details: map[string]string{"stepId": "invalid"}}
 	}
-	if err := d.present(r.Workspace, id.Run); err != nil {
+	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
 		return nil, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -117,7 +121,7 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 		}
 		chain = append(chain, e)
 		if e.Step == 1 {
-			if err := d.present(r.Workspace, state.RunOf(d.Run(e.Run).Parent)); err != nil {
+			if err := d.requireUnpacked(r.Workspace, state.RunOf(d.Run(e.Run).Parent)); err != nil {
 				return nil, err
 			}
 		}
@@ -133,7 +137,7 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 			return nil, refuse(CodeTooLarge, "step %s has more than %d callers above it: repair one that is further up", r.Step, maxCallers)
 		}
 	}
-	if !r.byHand() && len(chain) > 1 && chain[0].Step != 1 && chain[0].Result != nil {
+	if !r.manual() && len(chain) > 1 && chain[0].Step != 1 && chain[0].Result != nil {
 		chain = chain[1:] // the mistake may have been in its arguments
 	}
 	return chain, nil
@@ -147,7 +151,7 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 		return refuse(CodeBadRequest, "give either other arguments or a result")
 	case utf8.RuneCountInString(r.Note) > maxNote:
 		return refuse(CodeBadRequest, "a note has at most %d characters", maxNote)
-	case r.byHand() && step.Items > 0:
+	case r.manual() && step.Items > 0:
 		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, which cannot be given arguments or a result by hand", r.Step, step.Items),
 			Hint: "an item that has failed in it has a step of its own: repair that one"}
 	case called != nil && Outcome(&d.View, first.ID()) == nil:
@@ -164,18 +168,19 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 		if caller := parentOf(&d.View, e.ID().StepID()); caller != nil && d.underCancel(caller) {
 			return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: repair it when that is done", r.Step)
 		}
-		if s := d.Step(e.ID().StepID()); r.byHand() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || wasRepaired(s)) && refersToCalls(s) {
+		if s := d.Step(e.ID().StepID()); r.manual() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || wasRepaired(s)) && refersToCalls(s) {
 			return &Error{Code: CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not find the repaired step again",
 				Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
 		}
 	}
 	if again := r.repeated(d, chain); len(again) > 0 && !r.Repeat {
-		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoised when they ran, which no change of the code can make up for: " + namesText(again)}
+		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoised when they ran, which no change of the code can make up for: " + formatCounts(again)}
 	}
 	return nil
 }
 
-// repeated counts by target the calls of the chain that have succeeded, or still may, and that its next attempts would not find.
+// repeated counts, by target, the calls made by the chain that have succeeded or still may, and
+// that its next attempts would not reuse.
 func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]int {
 	again, inChain := map[string]int{}, map[state.StepID]bool{}
 	for _, e := range chain {
@@ -185,14 +190,14 @@ func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]
 		if i == 0 && r.Result != nil {
 			continue
 		}
-		if called := d.spawned(e); i == 0 && called != nil { // it becomes a new run, which finds nothing
+		if called := d.spawned(e); i == 0 && called != nil { // it becomes a new run, which reuses nothing
 			for s := range d.Steps(called.Run) {
 				if last := d.LatestAttempt(s.ID()); last != nil && last.Result != nil && last.Result.Type == state.ResultValue {
 					again[s.Target] += max(s.Items, 1)
 				}
 			}
 		}
-		if e.Result == nil && e.Session == "" { // it waits for a retry, and has called nothing itself
+		if e.Result == nil && e.Session == "" { // waiting for a retry; it has made no calls itself
 			if before := retriedBy(&d.View, e); before != nil {
 				e = before
 			}
@@ -207,13 +212,13 @@ func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]
 	return again
 }
 
-// namesText is "fetch (3 times), mail".
-func namesText(counts map[string]int) string {
-	const most = 20
+// formatCounts formats names with their counts, as in "fetch (3 times), mail".
+func formatCounts(counts map[string]int) string {
+	const maxListed = 20
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		if len(parts) == most {
-			return strings.Join(parts, ", ") + " and " + strconv.Itoa(len(counts)-most) + " more"
+		if len(parts) == maxListed {
+			return strings.Join(parts, ", ") + " and " + strconv.Itoa(len(counts)-maxListed) + " more"
 		}
 		if counts[name] > 1 {
 			name += " (" + strconv.Itoa(counts[name]) + " times)"
@@ -223,7 +228,8 @@ func namesText(counts map[string]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// dropAdded takes back the arguments that earlier repairs have added to a step which has failed, unless they are given again: one too many would stay for ever.
+// dropAdded removes the arguments that earlier repairs added to a failed step, unless they are
+// given again. Otherwise a surplus argument could never be removed.
 func (r *RepairStep) dropAdded(d *decision, s *state.Step, latest *state.Execution) {
 	if outcome := Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
 		return
@@ -245,8 +251,8 @@ func (r *RepairStep) dropAdded(d *decision, s *state.Step, latest *state.Executi
 	s.Arguments = s.Arguments[:min(keep, len(s.Arguments))]
 }
 
-// mend gives a step its new arguments, and says what was done.
-func (r *RepairStep) mend(s *state.Step) *state.Repair {
+// applyTo sets the new arguments of a step and returns a record of the repair.
+func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
 	repair := &state.Repair{Note: r.Note, HandedIn: r.Result != nil}
 	s.Arguments = slices.Clone(s.Arguments)
 	for _, a := range r.Arguments {
@@ -257,16 +263,16 @@ func (r *RepairStep) mend(s *state.Step) *state.Repair {
 			s.Arguments = append(s.Arguments, a.Value)
 		}
 		repair.Former = append(repair.Former, former)
-		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys stand for the former arguments
+		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys were derived from the former arguments
 	}
 	return repair
 }
 
-// nextByHand makes the attempt that a person has asked for, with the current code.
-func (d *decision) nextByHand(s *state.Step, latest *state.Execution) *state.Execution {
+// newManualAttempt creates an attempt that a user has requested, with the current code.
+func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectsAfter(latest)
-	d.renew(e)
+	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectedMemoryAfter(latest)
+	d.useCurrentCode(e)
 	if latest.Result == nil {
 		e.Failures = latest.Failures
 	} else {
@@ -275,7 +281,8 @@ func (d *decision) nextByHand(s *state.Step, latest *state.Execution) *state.Exe
 	return e
 }
 
-// supersede ends an attempt that is not over. Unlike after a cancellation, its callers go on waiting, for the next one.
+// supersede ends an unfinished attempt. Unlike after a cancellation, its callers keep waiting, now
+// for the next attempt.
 func (d *decision) supersede(old, next *state.Execution) {
 	if old = d.Execution(old.ID()); old.Result != nil {
 		d.cancelStreams(old, "the step was repaired")
@@ -283,27 +290,30 @@ func (d *decision) supersede(old, next *state.Execution) {
 	}
 	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
 	if next.Repair != nil && next.Repair.HandedIn {
-		d.cancelBelow(d.begunBy(old).ID(), old.Attempt)
+		d.cancelBelow(d.resumedFrom(old).ID(), old.Attempt)
 	}
 }
 
 const repairedMark = "repaired "
 
-// repairedKey is the memo key of a repaired step that had none. Later attempts of its callers find it by the arguments with which it was first called.
+// repairedKey returns the memo key for a repaired step that had none. Later attempts of its callers
+// find the step by its original arguments.
 func repairedKey(module, target string, arguments []state.Value) string {
 	return repairedMark + argumentsKey(module+":"+target, "", Params{All: true}, arguments)
 }
 
 func wasRepaired(s *state.Step) bool { return strings.HasPrefix(s.MemoKey, repairedMark) }
 
-// refersToCalls tells whether the arguments of a step are different each time that its caller makes its calls anew.
+// refersToCalls reports whether the arguments of a step change each time its caller repeats its
+// calls.
 func refersToCalls(s *state.Step) bool {
 	return len(streamsIn(s.Arguments)) > 0 || slices.ContainsFunc(s.Arguments, func(a state.Value) bool {
 		return slices.ContainsFunc(a.References, func(r state.Reference) bool { return r.Kind != "fragment" && r.Kind != state.KindAsset })
 	})
 }
 
-// repairedFor finds the repaired step that stands in for a call which is not memoised.
+// repairedFor returns the execution of the repaired step that substitutes for a call that is not
+// memoised, or nil.
 func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
@@ -313,27 +323,28 @@ func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments
 		return failed
 	}
 	for e := range d.Memoised(parent.Run, parent.Workspace, key) {
-		if d.serves(e, parent, false) && d.standsIn(e, parent) {
+		if d.canReuse(e, parent, false) && d.substitutes(e, parent) {
 			return e
 		}
 	}
 	return nil
 }
 
-// failedRepair finds a step with a memo key that was repaired for this attempt of its caller, and has failed before the caller came to ask for it. The caller
-// gets that failure, as it would have if it had been faster. To call anew would run the task a second time, with the former arguments.
+// failedRepair returns an execution with the memo key that was repaired for this attempt of its
+// caller and failed before the caller requested it. The caller gets that failure, as it would have
+// if it had been faster. A new call would run the task a second time, with the former arguments.
 func (d *decision) failedRepair(parent *state.Execution, key string) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
 	}
-	since := d.begunBy(parent).CreatedAt
-	// The call of a workflow counts as memoised also if its run has failed.
+	since := d.resumedFrom(parent).CreatedAt
+	// A workflow call counts as memoised even if its run has failed.
 	for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, parent.Workspace, key), d.Memoised(parent.Run, parent.Workspace, key)} {
 		for e := range newestFirst {
 			if e.CreatedAt < since {
 				break
 			}
-			if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && d.repairedSince(e, since) && d.standsIn(e, parent) {
+			if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && d.repairedSince(e, since) && d.substitutes(e, parent) {
 				return e
 			}
 		}
@@ -341,7 +352,8 @@ func (d *decision) failedRepair(parent *state.Execution, key string) *state.Exec
 	return nil
 }
 
-// repairedSince tells whether an attempt, or one that it follows from, was asked for by a person at a time or later.
+// repairedSince reports whether a user requested the attempt, or one that it follows from, at or
+// after since.
 func (d *decision) repairedSince(e *state.Execution, since int64) bool {
 	for e != nil && e.Attempt > 1 && e.CreatedAt >= since {
 		before := retriedBy(&d.View, e)
@@ -353,9 +365,9 @@ func (d *decision) repairedSince(e *state.Execution, since int64) bool {
 	return false
 }
 
-// standsIn tells whether e is the present outcome of a call that an earlier attempt of parent has made. It stands in for one call of each attempt, so equal
-// calls stay several.
-func (d *decision) standsIn(e, parent *state.Execution) bool {
+// substitutes reports whether e is the current outcome of a call made by an earlier attempt of
+// parent. It substitutes for only one call per attempt, so equal calls remain distinct.
+func (d *decision) substitutes(e, parent *state.Execution) bool {
 	step := e.ID().StepID()
 	caller := parentOf(&d.View, step)
 	if caller == nil || caller.Step != parent.Step || caller.Lap != parent.Lap || caller.Attempt == parent.Attempt || d.LatestAttempt(step).Attempt != lastAttempt(&d.View, e).Attempt {

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// replan corrects the stored due times that were computed with other time zone rules or public
+// replan corrects stored due times that were computed with different time zone rules or public
 // holidays than this node has. Otherwise the next run would start an hour off, or not at all.
 func (b *batch) replan() {
 	if !b.Replan {
@@ -19,11 +19,12 @@ func (b *batch) replan() {
 	}
 }
 
-// replan never moves the due time into the past, nor to a local time that has had its run (RULES.md 6).
+// replan recomputes the due time. It never moves it into the past, nor to a local time that has
+// already had its run (RULES.md 6).
 func (f *firing) replan() error {
 	table, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
-		return nil // Blocked says why
+		return nil // Blocked reports the error
 	}
 	const maxShift = 26 * 60 * 60_000 // between any two offsets from UTC
 	after, due := f.now-f.Delay(), f.Due
@@ -36,7 +37,7 @@ func (f *firing) replan() error {
 		if at > after && table.Local(at) == f.Local {
 			due = at
 		}
-	case table.Next(due-1) != due: // it is no due time any more. A later one follows once it is skipped
+	case table.Next(due-1) != due: // no longer a due time; a later one follows once it is skipped
 		if at := table.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At >= at }) {
 			due = at
 		}

@@ -12,7 +12,8 @@ import (
 // CodeNewCall refuses a call with OnlyRecorded that no earlier attempt has made.
 const CodeNewCall = "new_call"
 
-// Replay is what an agent says about a call of a durable run, from the history of the caller.
+// Replay is the information that an agent attaches to a call of a durable run, from the caller's
+// history.
 type Replay struct {
 	// Call is the state.Observation.Call of the call.
 	Call string `codec:"c,omitempty"`
@@ -51,7 +52,7 @@ func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, 
 	return nil
 }
 
-// calledWith walks the executions with a memo key that a caller can see, failed ones first.
+// calledWith yields the executions with a memo key that are visible to a caller, failed ones first.
 func (d *decision) calledWith(parent *state.Execution, key string) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for w := range d.Lineage(parent.Workspace) {
@@ -95,7 +96,7 @@ func (d *decision) replaced(parent *state.Execution, key string) (step int) {
 	return step
 }
 
-// callBatches is where the numbers of the batches that recordCall writes begin. Agents count from 1.
+// callBatches is the base of the batch numbers that recordCall writes. Agents count from 1.
 const callBatches = 1 << 40
 
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
@@ -113,16 +114,17 @@ type Observed struct {
 	Number int64               `codec:"n"`
 	List   []state.Observation `codec:"l,omitempty"`
 	More   bool                `codec:"m,omitempty"`
-	// Strict is the option of the workflow, nil if it is unchanged. Only the root step gives it.
+	// Strict is the workflow's option, or nil if it is unchanged. Only the root step sets it.
 	Strict *bool `codec:"s,omitempty"`
-	// Warning is added to those of the execution.
+	// Warning is added to the execution's warnings.
 	Warning string `codec:"w,omitempty"`
 }
 
-// maxWarnings is how many warnings an execution keeps, and maxWarning how many bytes of each.
+// maxWarnings is the maximum number of warnings per execution, and maxWarning the maximum length of
+// each, in bytes.
 const maxWarnings, maxWarning = 5, 2000
 
-// record adds a batch to the history of a step. A repeat writes the same row.
+// record adds a batch to the history of a step. A duplicate writes the same row.
 func (d *decision) record(e *state.Execution, o *Observed) {
 	if o == nil {
 		return

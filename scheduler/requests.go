@@ -8,16 +8,18 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Kind numbers a request between nodes of different versions. The numbers are for ever: appended, never reused.
+// Kind identifies a request type between nodes of different versions. The numbers are permanent:
+// new ones are appended, and none is reused.
 type Kind uint8
 
-// Request is something asked of the scheduler. Requests travel between nodes, so their fields are plain data.
+// Request is a request to the scheduler. Requests are sent between nodes, so their fields are plain
+// data.
 type Request interface {
-	// decide makes the decision; an error undoes all of it.
+	// decide makes the decision. An error rolls all of it back.
 	decide(*decision) (Answer, error)
 }
 
-// kinds is the table of contents: all that can be asked of the scheduler.
+// kinds lists all request types.
 var kinds = []struct {
 	kind  Kind
 	name  string
@@ -72,8 +74,8 @@ var kinds = []struct {
 	{47, "put_alert", func() Request { return &PutAlert{} }},                   // alerts.go
 	{48, "delete_alert", func() Request { return &DeleteAlert{} }},             // alerts.go
 	{49, "test_alert", func() Request { return &TestAlert{} }},                 // alerts.go
-	{50, "settle_notice", func() Request { return &SettleNotice{} }},           // alerts.go
-	{51, "look_for_alerts", func() Request { return &LookForAlerts{} }},        // alertevents.go
+	{50, "settle_notice", func() Request { return &SettleNotification{} }},     // alerts.go
+	{51, "look_for_alerts", func() Request { return &EvaluateAlerts{} }},       // alertevents.go
 	{52, "put_schedule", func() Request { return &PutSchedule{} }},             // schedules.go
 	{53, "pause_schedule", func() Request { return &PauseSchedule{} }},         // schedules.go
 	{54, "delete_schedule", func() Request { return &DeleteSchedule{} }},       // schedules.go
@@ -92,7 +94,7 @@ var kinds = []struct {
 	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
 	{68, "pause_trigger", func() Request { return &PauseTrigger{} }},           // triggers.go
 	{69, "forget_trigger", func() Request { return &ForgetTrigger{} }},         // triggers.go
-	{70, "note_trouble", func() Request { return &NoteTrouble{} }},             // triggers.go
+	{70, "note_trouble", func() Request { return &NotePollError{} }},           // triggers.go
 	{71, "note_found", func() Request { return &NoteFound{} }},                 // arrivals.go
 	{76, "set_calendar", func() Request { return &SetCalendar{} }},             // calendars.go
 	{77, "delete_calendar", func() Request { return &DeleteCalendar{} }},       // calendars.go
@@ -104,12 +106,12 @@ var kinds = []struct {
 	{85, "keep_upload", func() Request { return &KeepUpload{} }},               // uploads.go
 	{86, "start_at_desk", func() Request { return &StartAtDesk{} }},            // desk.go
 	{87, "stop_at_desk", func() Request { return &StopAtDesk{} }},              // desk.go
-	{88, "wish_mail", func() Request { return &WishMail{} }},                   // desk.go
+	{88, "wish_mail", func() Request { return &RequestMail{} }},                // desk.go
 	{90, "repair_step", func() Request { return &RepairStep{} }},               // repair.go
 	{92, "read_calls", func() Request { return &ReadCalls{} }},                 // replay.go
 }
 
-// Name of a request, for logs.
+// Name returns the name of a request, for logs.
 func Name(r Request) string {
 	r = bare(r)
 	for _, k := range kinds {
@@ -122,18 +124,19 @@ func Name(r Request) string {
 
 func sameType(a, b Request) bool { return reflect.TypeOf(a) == reflect.TypeOf(b) }
 
-// Lazy tells whether a request can wait for the next entry instead of starting one.
+// Lazy reports whether a request can wait for the next log entry instead of starting one.
 func Lazy(r Request) bool {
 	switch r := r.(type) {
 	case *RegisterGroup, *AddDependency, *ExtendLease, *EndLease:
 		return true
 	case *SaveCheckpoints:
-		return len(r.Writes) > 0 || r.Observed != nil // without any it asks whether the earlier ones are stored
+		return len(r.Writes) > 0 || r.Observed != nil // an empty request asks whether earlier ones are stored
 	}
 	return false
 }
 
-// SessionOf is the field with the session in whose name an agent makes a request; nil if only others than agents make it.
+// SessionOf returns a pointer to the field that holds the session on whose behalf an agent makes
+// the request, or nil if agents never make this request.
 func SessionOf(r Request) *string {
 	if r, ok := r.(interface{ session() *string }); ok {
 		return r.session()
@@ -141,7 +144,8 @@ func SessionOf(r Request) *string {
 	return nil
 }
 
-// Answer is what a request gave: the ids that the asker wants to know. Which are set depends on the request.
+// Answer is the result of a request: the IDs that the requester needs. Which fields are set depends
+// on the request.
 type Answer struct {
 	RunID       string `codec:"r,omitempty"`
 	StepID      string `codec:"s,omitempty"`
@@ -151,19 +155,21 @@ type Answer struct {
 	WorkspaceID string `codec:"w,omitempty"`
 	InputID     string `codec:"i,omitempty"`
 	TokenID     string `codec:"ti,omitempty"`
-	// Asset that was made or asked for.
+	// Asset is the asset that was created or requested.
 	Asset *state.Reference `codec:"as,omitempty"`
-	// Lease of an execution, milliseconds.
+	// Lease is the lease of an execution, in milliseconds.
 	Lease int64 `codec:"l,omitempty"`
-	// Version of a deployment.
+	// Version is the version of a deployment.
 	Version int `codec:"v,omitempty"`
-	// Stream that was opened, how many items it has, and whether it has ended.
+	// Stream is the stream that was opened, Length its number of items, and Ended whether it has
+	// ended.
 	Stream string `codec:"st,omitempty"`
 	Length int64  `codec:"sl,omitempty"`
 	Ended  bool   `codec:"se,omitempty"`
-	// Notice that was made.
+	// Notice identifies the notification that was created.
 	Notice string `codec:"n,omitempty"`
-	// Webhook that was changed, by its id, with its encrypted secret. Repeated says that an earlier delivery has started the run.
+	// Webhook is the ID of the webhook that was changed, and Sealed its encrypted secret. Repeated
+	// reports that an earlier delivery started the run.
 	Webhook  string `codec:"wh,omitempty"`
 	Sealed   string `codec:"ws,omitempty"`
 	Repeated bool   `codec:"wr,omitempty"`
@@ -171,19 +177,19 @@ type Answer struct {
 	Replaces int `codec:"rp,omitempty"`
 	// New reports that no earlier attempt of the caller has made the call, in a durable run.
 	New bool `codec:"nw,omitempty"`
-	// Calls answer ReadCalls.
+	// Calls is the answer to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 }
 
-// Reply answers one request, after its entry was committed.
+// Reply is the response to one request, sent after its log entry is committed.
 type Reply struct {
 	Answer Answer `codec:"a"`
 	Err    *Error `codec:"e,omitempty"`
-	// Index from which on the decision can be read.
+	// Index is the log index from which the decision is visible to reads.
 	Index uint64 `codec:"i"`
 }
 
-// Error refuses a request. Code is stable, Message is a sentence.
+// Error is the refusal of a request. Code is stable; Message is a sentence.
 type Error struct {
 	Code    string            `codec:"c"`
 	Message string            `codec:"m"`
@@ -203,25 +209,30 @@ const (
 	CodeCancelled    = "cancelled"
 	CodeTooLarge     = "too_large"
 	CodeInternal     = "internal"
-	// CodeInputMismatch: the run asks something else under the same key.
+	// CodeInputMismatch means that the run has a different question under the same key.
 	CodeInputMismatch = "input_mismatch"
-	// CodeDiskFull: too few nodes have room on their disks; the leader refuses by itself, before anything is decided.
+	// CodeDiskFull means that too few nodes have free disk space. The leader itself refuses the
+	// request, before any decision.
 	CodeDiskFull = "disk_full"
-	// CodeUpgradeNeeded: some nodes run a version that is too old for what was asked.
+	// CodeUpgradeNeeded means that some nodes run a version that is too old for the request.
 	CodeUpgradeNeeded = "upgrade_needed"
-	// CodeAlreadyResponded: the input has its response.
+	// CodeAlreadyResponded means that the input already has a response.
 	CodeAlreadyResponded = "already_responded"
-	// CodeUnauthorized: the client gives no valid token. CodeForbidden: that token does not allow it.
+	// CodeUnauthorized means that the client has no valid token, and CodeForbidden that its token
+	// does not permit the request.
 	CodeUnauthorized = "unauthorized"
 	CodeForbidden    = "forbidden"
-	// CodeInContact: a node that was said to be lost is not.
+	// CodeInContact means that a node that was declared lost is in contact.
 	CodeInContact = "in_contact"
-	// CodeDeployedMeanwhile: the current version of a deployment is not the one that the deployer has seen.
+	// CodeDeployedMeanwhile means that the current version of a deployment is not the one that the
+	// deployer has seen.
 	CodeDeployedMeanwhile = "deployed_meanwhile"
-	// CodeOverloaded and CodeUnavailable: the leader cannot answer now, and may be asked again.
+	// CodeOverloaded and CodeUnavailable mean that the leader cannot answer now. The request may be
+	// retried.
 	CodeOverloaded  = "overloaded"
 	CodeUnavailable = "unavailable"
-	// CodeModuleServed: another deployment, or a node by itself, serves the module.
+	// CodeModuleServed means that the module is served by another deployment, or directly by a
+	// node.
 	CodeModuleServed = "module_served"
 )
 
@@ -232,17 +243,17 @@ func refuse(code, format string, args ...any) *Error {
 type envelope struct {
 	Kind Kind   `codec:"k"`
 	Body []byte `codec:"b"`
-	// Schema is the number that the request needs, 0 for the baseline. A node that does not support it refuses the request with
-	// What and Release of the format.
+	// Schema is the schema number that the request requires, or 0 for the baseline. A node that
+	// does not support it refuses the request, citing the format's What and Release.
 	Schema  int    `codec:"s,omitempty"`
 	What    string `codec:"w,omitempty"`
 	Release string `codec:"r,omitempty"`
-	// By is the client that asks, if one does.
+	// By is the requesting client, if any.
 	By *Principal `codec:"p,omitempty"`
 }
 
-// wire is the encoding of requests between nodes. Fields that are not known are dropped, as a request is decided by
-// the version that leads.
+// wire is the encoding of requests between nodes. Unknown fields are dropped, because a request is
+// decided by the leader's version.
 var wire = func() *codec.MsgpackHandle {
 	h := &codec.MsgpackHandle{WriteExt: true}
 	h.TimeNotBuiltin = true
@@ -251,7 +262,7 @@ var wire = func() *codec.MsgpackHandle {
 
 var wireEncoders = state.NewEncoders(wire)
 
-// EncodeRequest writes a request for another node.
+// EncodeRequest encodes a request for another node.
 func EncodeRequest(r Request) ([]byte, error) {
 	var by *Principal
 	if a, ok := r.(*Asked); ok {
@@ -274,7 +285,8 @@ func EncodeRequest(r Request) ([]byte, error) {
 	return nil, fmt.Errorf("encode request: %T is not in the table", r)
 }
 
-// DecodeRequest reads what EncodeRequest wrote. A request of a newer version becomes an Unknown.
+// DecodeRequest decodes the output of EncodeRequest. A request from a newer version becomes an
+// Unknown.
 func DecodeRequest(data []byte) (Request, error) {
 	var e envelope
 	if err := codec.NewDecoderBytes(data, wire).Decode(&e); err != nil {
@@ -299,5 +311,5 @@ func DecodeRequest(data []byte) (Request, error) {
 	return nil, fmt.Errorf("decode request: kind %d is not known to this version", e.Kind)
 }
 
-// validType tells whether requests may name a type of targets.
+// validType reports whether requests may use a target type.
 func validType(t state.TargetType) bool { return t == state.TypeTask || t == state.TypeWorkflow }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSessionOf: agents make every request with a session but the one that opens it, which a relay never passes on as a request.
+// TestSessionOf: agents make every request with a session but the one that opens it, which a relay
+// never passes on as a request.
 func TestSessionOf(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds {

@@ -6,17 +6,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// RerunStep makes a new attempt of a step, whatever became of the earlier ones. It may be run in the workspace of the
-// step's caller (of the run for a root step) and in those that inherit from it. Unfinished attempts in the same workspace
-// are cancelled first, with their descendants; handles that callers hold keep the outcome that they had.
+// RerunStep creates a new attempt of a step, regardless of the outcome of earlier ones. It may run
+// in the workspace of the step's caller (of the run, for a root step) or in one that inherits from
+// it. Unfinished attempts in the same workspace are cancelled first, with their descendants.
+// Handles held by callers keep their existing outcome.
 type RerunStep struct {
-	// RequestID is a ULID: a repeat with the same one is answered with the same attempt.
+	// RequestID is a ULID. A duplicate request with the same ID is answered with the same attempt.
 	RequestID       string
 	Workspace, Step string
-	// SameVersion runs the deployed code of the latest attempt again, instead of the current version.
+	// SameVersion reuses the deployed code of the latest attempt instead of the current version.
 	SameVersion bool `codec:",omitempty"`
-	// KeepFailures says whether failures that a durable step has handled are replayed. If it is nil,
-	// only a strict run replays them.
+	// KeepFailures specifies whether failures that a durable step has handled are replayed. If it
+	// is nil, only a strict run replays them.
 	KeepFailures *bool `codec:",omitempty"`
 }
 
@@ -28,7 +29,7 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	if known, err := d.seen(r.RequestID); known != "" || err != nil {
 		return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: known}, err
 	}
-	if err := d.present(r.Workspace, id.Run); err != nil {
+	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
 		return Answer{}, err
 	}
 	run, step, latest := d.Run(id.Run), d.Step(id), d.LatestAttempt(id)
@@ -43,7 +44,7 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
 	if parent != nil && home == r.Workspace && d.underCancel(parent) {
-		// The sweep would reach the new attempt, or not, as it happens to stand.
+		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: run it again when that is done", r.Step)
 	}
 	for e := range d.Attempts(id) {
@@ -54,20 +55,20 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		}
 	}
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectsAfter(latest)
+	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectedMemoryAfter(latest)
 	if r.KeepFailures != nil {
 		e.KeepsFailures, e.ForgetsFailures = *r.KeepFailures, !*r.KeepFailures
 	}
 	if !r.SameVersion {
-		d.renew(e)
-	} else if err := d.reuse(e); err != nil {
+		d.useCurrentCode(e)
+	} else if err := d.reactivateCode(e); err != nil {
 		return Answer{}, err
 	}
-	for before := range earlier(&d.View, e) { // with the result that it has by now
+	for before := range earlier(&d.View, e) { // with its current result
 		e.Failures = failuresAfter(before)
 		break
 	}
-	d.queue(e, 0) // a re-run starts at once
+	d.queue(e, 0) // a rerun starts immediately
 	d.remember(r.RequestID, e.ID().String())
 	return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil
 }

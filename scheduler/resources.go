@@ -13,25 +13,27 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Stock knows what executions have of the resources of nodes. It is made for one state, and counted from what may be alive.
-type Stock map[string]*inUse // by session
+// Allocations tracks the node resources held by executions that may be alive. It is valid for a
+// single state.
+type Allocations map[string]*inUse // by session
 
-// inUse is what the executions of a session have.
+// inUse is the resources held by the executions of a session.
 type inUse struct {
 	amounts state.Amounts
-	gpus    map[int]int64 // in thousandths, by number
+	gpus    map[int]int64 // in thousandths, by GPU index
 	expects int64         // bytes of memory
 	holds   []*state.Hold
 }
 
-// grant is what an execution gets of its node.
+// grant is the resources that an execution is allocated on its node.
 type grant struct {
 	uses    state.Amounts
 	gpus    []int
 	expects int64 // bytes of memory
 }
 
-// hold is the row by which an execution has it.
+// hold returns the row that records the grant and the named limits for an execution, or nil if it
+// holds nothing.
 func (g grant) hold(e *state.Execution, session string, names []string) *state.Hold {
 	if len(names)+len(g.uses) == 0 && g.expects == 0 {
 		return nil
@@ -39,16 +41,16 @@ func (g grant) hold(e *state.Execution, session string, names []string) *state.H
 	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, Expects: g.expects}
 }
 
-// NewStock counts what is in use.
-func NewStock(v *state.View) Stock {
-	s := Stock{}
+// NewAllocations returns the resources that are in use in v.
+func NewAllocations(v *state.View) Allocations {
+	s := Allocations{}
 	for h := range v.Holds() {
 		s.take(h)
 	}
 	return s
 }
 
-func (s Stock) take(h *state.Hold) {
+func (s Allocations) take(h *state.Hold) {
 	if h == nil || len(h.Uses) == 0 && h.Expects == 0 {
 		return
 	}
@@ -66,36 +68,39 @@ func (s Stock) take(h *state.Hold) {
 	used.expects, used.holds = used.expects+h.Expects, append(used.holds, h)
 }
 
-// Expected is how many bytes of memory the executions of a session are expected to use, beyond what their targets need.
-func (s Stock) Expected(session string) int64 {
+// Expected returns the number of bytes of memory that the executions of a session are expected to
+// use, beyond what their targets declare.
+func (s Allocations) Expected(session string) int64 {
 	if used := s[session]; used != nil {
 		return used.expects
 	}
 	return 0
 }
 
-// memory is how many bytes the executions of a session need or are expected to use.
-func (s Stock) memory(session string) int64 {
+// memory returns the number of bytes that the executions of a session declare or are expected to
+// use.
+func (s Allocations) memory(session string) int64 {
 	return s.Used(session, state.ResourceMemory)/state.One + s.Expected(session)
 }
 
-func (s Stock) holds(session string) []*state.Hold {
+func (s Allocations) holds(session string) []*state.Hold {
 	if used := s[session]; used != nil {
 		return used.holds
 	}
 	return nil
 }
 
-// Used is how much of a resource of a session is in use.
-func (s Stock) Used(session, name string) int64 {
+// Used returns the amount of a session's resource that is in use.
+func (s Allocations) Used(session, name string) int64 {
 	if used := s[session]; used != nil {
 		return used.amounts[name]
 	}
 	return 0
 }
 
-// room gives what an execution would get of a session's resources now; false if too much of them is in use.
-func (s Stock) room(session *state.Session, needs state.Amounts) (g grant, ok bool) {
+// room returns the grant that an execution would get from a session now, or false if too few
+// resources are free.
+func (s Allocations) room(session *state.Session, needs state.Amounts) (g grant, ok bool) {
 	for name, n := range needs {
 		if s.Used(session.ID, name)+n > session.Resources[name] {
 			return grant{}, false
@@ -109,9 +114,9 @@ func (s Stock) room(session *state.Session, needs state.Amounts) (g grant, ok bo
 	return g, true
 }
 
-// gpus picks GPUs by number: whole ones that are free, or, for a part of one, the fullest that has room, so that whole ones stay
-// free. It gives nil if there are too few.
-func (s Stock) gpus(session *state.Session, n int64) (picked []int) {
+// gpus returns the indexes of the GPUs to allocate: free whole GPUs or, for a fraction, the fullest
+// GPU that has room, so that whole ones stay free. It returns nil if there are too few.
+func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 	var used map[int]int64
 	if of := s[session.ID]; of != nil {
 		used = of.gpus
@@ -140,7 +145,8 @@ func (s Stock) gpus(session *state.Session, n int64) (picked []int) {
 	return picked
 }
 
-// needsOf gives what the executions of a session's targets need, by class without tags; nil if none needs anything.
+// needsOf returns the resource requirements of a session's targets, by untagged class, or nil if
+// there are none.
 func needsOf(s *state.Session) (needs map[state.Class]state.Amounts) {
 	for _, t := range s.Targets {
 		if len(t.Needs) == 0 {
@@ -154,7 +160,8 @@ func needsOf(s *state.Session) (needs map[state.Class]state.Amounts) {
 	return needs
 }
 
-// lacks names the resources of which a session has less than a class needs, whatever is in use.
+// lacks returns the names of the resources of which a session's capacity is less than a class
+// needs, regardless of current use.
 func lacks(s *state.Session, c state.Class) (names []string) {
 	needs := needsOf(s)[c.Untagged()]
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
@@ -165,7 +172,8 @@ func lacks(s *state.Session, c state.Class) (names []string) {
 	return names
 }
 
-// tooSmall says that none of some sessions has enough for a class; "" if one has. what names the target.
+// tooSmall returns a message that none of the sessions has enough resources for a class, or "" if
+// one has. what names the target.
 func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 	needed, unknown := "", []string{}
 	var parts []string
@@ -175,14 +183,14 @@ func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 			return ""
 		}
 		if needed == "" {
-			needed, unknown = amountsText(needsOf(s)[c.Untagged()], names), slices.Clone(names)
+			needed, unknown = formatAmounts(needsOf(s)[c.Untagged()], names), slices.Clone(names)
 		}
 		unknown = slices.DeleteFunc(unknown, func(name string) bool { return s.Resources[name] > 0 })
-		parts = append(parts, s.NodeName+" has "+cmp.Or(amountsText(s.Resources, names), "none"))
+		parts = append(parts, s.NodeName+" has "+cmp.Or(formatAmounts(s.Resources, names), "none"))
 	}
-	const most = 3
-	if more := len(parts) - most; more > 0 {
-		parts = append(parts[:most], fmt.Sprintf("%d more have too little", more))
+	const maxListed = 3
+	if more := len(parts) - maxListed; more > 0 {
+		parts = append(parts[:maxListed], fmt.Sprintf("%d more have too little", more))
 	}
 	text := fmt.Sprintf("no node that serves %s has %s, which it needs: %s", what, needed, strings.Join(parts, ", "))
 	if len(unknown) > 0 { // the name may be misspelt
@@ -200,8 +208,8 @@ func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 	return text
 }
 
-// amountsText writes those of the amounts that are named and not 0.
-func amountsText(a state.Amounts, names []string) string {
+// formatAmounts formats the named amounts that are not 0.
+func formatAmounts(a state.Amounts, names []string) string {
 	var parts []string
 	for _, name := range names {
 		if a[name] > 0 {
@@ -211,7 +219,7 @@ func amountsText(a state.Amounts, names []string) string {
 	return strings.Join(parts, " and ")
 }
 
-// ParseResources reads items of the form memory=64G, gpu=2 and licence=1, as people write them.
+// ParseResources parses user input of the form memory=64G, gpu=2 or licence=1.
 func ParseResources(items []string) (state.Amounts, error) {
 	a := state.Amounts{}
 	for _, item := range items {
@@ -225,7 +233,8 @@ func ParseResources(items []string) (state.Amounts, error) {
 	return a, nil
 }
 
-// maxAmount is how much there can be of a resource: sums of two amounts are numbers too.
+// maxAmount is the maximum amount of a resource, chosen so that the sum of two amounts does not
+// overflow.
 const maxAmount = math.MaxInt64 / state.One / 2
 
 func parseAmount(name, text string) (int64, error) {

@@ -2,13 +2,13 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// ReportResult is how an execution ended, as its agent says.
+// ReportResult is an agent's report of how an execution ended.
 type ReportResult struct {
 	Session, Execution string
 	Result             state.Result
-	// Used is what it has used until then, nil if that is not known.
+	// Used is the execution's resource usage so far, or nil if it is unknown.
 	Used *state.Usage `codec:",omitempty"`
-	// FailedItems as in state.Execution.
+	// FailedItems is as in state.Execution.
 	FailedItems int `codec:",omitempty"`
 }
 
@@ -20,12 +20,12 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if e.Result != nil {
-		return Answer{}, nil // the first one won; the agent may forget its own
+		return Answer{}, nil // the first result wins; the agent may discard its own
 	}
-	e = d.using(e, r.Used)
+	e = d.withUsage(e, r.Used)
 	if err != nil {
-		// Cancelled through an ancestor whose sweep has not come by yet: what arrives after the cancellation does
-		// not count.
+		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result
+		// that arrives after the cancellation is ignored.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Answer{}, nil
 	}
@@ -34,7 +34,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		counted.FailedItems, e = r.FailedItems, &counted
 	}
 	result := r.Result
-	result.Link, result.Retry = "", 0 // only decided here
+	result.Link, result.Retry = "", 0 // only the scheduler sets these
 	if result.Type == state.ResultNone || result.Type > state.ResultCancelled {
 		return Answer{}, refuse(CodeBadRequest, "%d is not the type of a result", result.Type)
 	}
@@ -45,34 +45,35 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		}
 		result.Value = &value
 	}
-	if result.Error != nil && e.Used != nil && e.Used.Starved {
+	if result.Error != nil && e.Used != nil && e.Used.OOMKilled {
 		explained := *result.Error
-		explained.Message += ". " + starvedText(&d.View, e)
+		explained.Message += ". " + oomMessage(&d.View, e)
 		result.Error = &explained
 	}
 	d.finish(e, &result)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
-		d.cancelBelow(d.begunBy(e).ID(), e.Attempt) // other ends of a parent leave its children alone
+		d.cancelBelow(d.resumedFrom(e).ID(), e.Attempt) // other results do not affect the children
 	}
 	return Answer{}, nil
 }
 
-// using gives a copy of an execution with what it has used, and learns from that. It returns e itself if that is no news.
-func (d *decision) using(e *state.Execution, used *state.Usage) *state.Execution {
+// withUsage returns a copy of e with its resource usage, and updates the memory estimate of its
+// target. It returns e itself if the usage is unchanged.
+func (d *decision) withUsage(e *state.Execution, used *state.Usage) *state.Execution {
 	if used == nil || e.Used != nil && *e.Used == *used {
 		return e
 	}
 	if e.Used == nil || used.Memory >= e.Used.Memory+state.NotableMemory {
-		d.learn(e, used.Memory)
+		d.recordPeak(e, used.Memory)
 	}
 	changed := *e
 	changed.Used = used
 	return &changed
 }
 
-// begunBy is the first of the attempts that an execution goes on from: those before it were suspended, or lost and resumed. What
-// they called is its own.
-func (d *decision) begunBy(e *state.Execution) *state.Execution {
+// resumedFrom returns the first of the attempts that e continues, which are those that were
+// suspended, or lost and resumed. Their calls count as calls of e.
+func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 	durable := d.Step(e.ID().StepID()).Durable
 	for {
 		before := retriedBy(&d.View, e)
@@ -83,7 +84,7 @@ func (d *decision) begunBy(e *state.Execution) *state.Execution {
 	}
 }
 
-// finish records the one result of an execution, and queues the attempt that follows it, if one does.
+// finish records the only result of an execution and queues the next attempt, if any.
 func (d *decision) finish(e *state.Execution, result *state.Result) {
 	given := result.Type
 	if result.Type == state.ResultAbandoned && result.Reason != "" && d.unprotected(e) {
@@ -101,15 +102,15 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	}
 	next, delay := d.follow(e, result)
 	if next != nil && result.Type != state.ResultRecurred {
-		next.Expects = expectsAfter(e)
+		next.Expects = expectedMemoryAfter(e)
 	}
 	d.end(e, result, next, delay)
 	if given == state.ResultAbandoned && result.Type != given && e.Session != "" { // it is an error now
-		d.tell(EventAbort, e.Session, e.ID())
+		d.emit(EventAbort, e.Session, e.ID())
 	}
 }
 
-// follow makes the attempt that follows a result, nil when none does.
+// follow creates the attempt that follows a result. It returns nil if none does.
 func (d *decision) follow(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	if result.Lost() && !d.restarts(e) {
 		return nil, 0
@@ -123,18 +124,18 @@ func (d *decision) follow(e *state.Execution, result *state.Result) (next *state
 	return next, delay
 }
 
-// end records the one result of an execution, and queues the attempt that follows it, if one does, in so many milliseconds.
-// What was assigned and did not end by itself is killed.
+// end records the only result of an execution and queues next, if non-nil, with a delay in
+// milliseconds. An assigned execution that did not end by itself is killed.
 func (d *decision) end(e *state.Execution, result *state.Result, next *state.Execution, delay int64) {
 	done := *e
 	done.Result, done.CompletedAt = result, d.now
 	d.streamsAfter(&done)
 	d.Put(&done)
-	d.tell(EventFinished, "", e.ID())
+	d.emit(EventFinished, "", e.ID())
 	if e.Session != "" {
 		switch result.Type {
 		case state.ResultCancelled, state.ResultAbandoned, state.ResultSuspended:
-			d.tell(EventAbort, e.Session, e.ID())
+			d.emit(EventAbort, e.Session, e.ID())
 		}
 	}
 	if next != nil {

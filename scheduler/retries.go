@@ -7,14 +7,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Bounds of what may be asked for: a hundred years, and more attempts than anybody waits for.
+// Upper bounds of retry options: a hundred years, and more attempts than are reached in practice.
 const (
 	maxBackoff = 100 * 365 * 24 * 3600 * 1000
 	maxRetries = 1_000_000_000
 )
 
-// normalRetries refuses what no step may be given and gives nil where a failure is never followed by another attempt.
-func normalRetries(r *state.Retries) (*state.Retries, error) {
+// normalizeRetries validates a retry policy. It returns nil if the policy never allows another
+// attempt.
+func normalizeRetries(r *state.Retries) (*state.Retries, error) {
 	if r == nil {
 		return nil, nil
 	}
@@ -32,8 +33,9 @@ func normalRetries(r *state.Retries) (*state.Retries, error) {
 	return r, nil
 }
 
-// retry makes the attempt that follows a failure, in the same entry, after so many milliseconds, and links the result to it; nil
-// when none follows. Nothing follows a cancellation: the callers have made sure that none covers the execution.
+// retry creates the attempt that follows a failure, in the same log entry, and links the result to
+// it. It returns the attempt and its delay in milliseconds, or nil if none follows. A cancellation
+// is never retried; the callers have ensured that none covers the execution.
 func (d *decision) retry(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	step := d.Step(e.ID().StepID())
 	if !result.Type.Failed() || !retriesLeft(step, e) || d.archived(e.Workspace) {
@@ -45,31 +47,34 @@ func (d *decision) retry(e *state.Execution, result *state.Result) (next *state.
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures = e.Failures + 1
 	next.Lap = e.Lap
-	next.ExecuteAfter = d.now // shown even where the retry does not wait
-	luck := 0.0
+	next.ExecuteAfter = d.now // shown even if the retry has no delay
+	jitter := 0.0
 	if step.Retries.Limit == nil {
-		luck = d.random.Float64()
+		jitter = d.random.Float64()
 	}
 	result.Retry = next.Attempt
-	return next, retryDelay(step.Retries, e.Failures, luck)
+	return next, retryDelay(step.Retries, e.Failures, jitter)
 }
 
-// retriesLeft reports whether the step's retries allow another attempt after a failure of the execution.
+// retriesLeft reports whether the step's retries allow another attempt after a failure of the
+// execution.
 func retriesLeft(s *state.Step, e *state.Execution) bool {
 	return s.Retries != nil && (s.Retries.Limit == nil || e.Failures < *s.Retries.Limit)
 }
 
-// retryDelay is the wait before the attempt that follows so many failures before the present one, whole milliseconds.
-// luck, from 0 to 1, decides where there is no limit.
-func retryDelay(r *state.Retries, failures int, luck float64) int64 {
-	part := luck
+// retryDelay returns the delay before the next attempt, in whole milliseconds, given the number of
+// failures before the current one. If retries are unlimited, jitter, from 0 to 1, selects the
+// delay.
+func retryDelay(r *state.Retries, failures int, jitter float64) int64 {
+	part := jitter
 	if r.Limit != nil {
 		part = float64(failures) / float64(max(*r.Limit-1, 1))
 	}
 	return r.BackoffMin + int64(math.Round(part*float64(r.BackoffMax-r.BackoffMin)))
 }
 
-// failuresAfter counts the failures in a row that end with the execution, which has its result.
+// failuresAfter returns the number of consecutive failures up to and including e, which has its
+// result.
 func failuresAfter(e *state.Execution) int {
 	if e.Result == nil || !e.Result.Type.Failed() {
 		return 0
@@ -77,8 +82,8 @@ func failuresAfter(e *state.Execution) int {
 	return e.Failures + 1
 }
 
-// earlier walks the attempts before an execution in its workspace, newest first: those in other workspaces neither count
-// nor hold it up.
+// earlier yields the attempts before e in its workspace, newest first. Attempts in other workspaces
+// neither count nor block it.
 func earlier(v *state.View, e *state.Execution) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for before := range v.AttemptsBefore(e.ID()) {
@@ -89,7 +94,8 @@ func earlier(v *state.View, e *state.Execution) iter.Seq[*state.Execution] {
 	}
 }
 
-// lastAttempt is the last of the attempts that follow from an execution (by retries, recurrence, suspension), or itself.
+// lastAttempt returns the last attempt that follows from e by retry, recurrence or suspension, or e
+// itself.
 func lastAttempt(v *state.View, e *state.Execution) *state.Execution {
 	for e.Result != nil && e.Result.Retry > e.Attempt {
 		next := v.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Result.Retry})
@@ -101,7 +107,7 @@ func lastAttempt(v *state.View, e *state.Execution) *state.Execution {
 	return e
 }
 
-// firstAttempt is the first of the attempts that an execution follows from, or itself.
+// firstAttempt returns the first attempt that e follows from, or e itself.
 func firstAttempt(v *state.View, e *state.Execution) *state.Execution {
 	for before := retriedBy(v, e); before != nil; before = retriedBy(v, e) {
 		e = before
@@ -109,7 +115,7 @@ func firstAttempt(v *state.View, e *state.Execution) *state.Execution {
 	return e
 }
 
-// retriedBy is the attempt that an execution follows, nil when it follows none.
+// retriedBy returns the attempt that e follows, or nil if it follows none.
 func retriedBy(v *state.View, e *state.Execution) *state.Execution {
 	for before := range v.AttemptsBefore(e.ID()) {
 		if before.Result != nil && before.Result.Retry == e.Attempt {

@@ -32,7 +32,7 @@ func failed(session, execution string, kind state.ResultType) *ReportResult {
 	return &ReportResult{Session: session, Execution: execution, Result: result}
 }
 
-// next gives the attempt after an execution.
+// next returns the attempt after an execution.
 func next(id string, by int) string {
 	e, _ := state.ParseExecutionID(id)
 	e.Attempt += by

@@ -7,30 +7,32 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// Windows of what is remembered of requests from outside, milliseconds of log time.
+// Deduplication windows for external requests, in milliseconds of log time.
 const (
-	// RequestWindow is how long a request's ULID is recognised; an older one is refused as expired (RULES.md 2).
+	// RequestWindow is how long a request's ULID is recognised. An older one is refused as expired
+	// (RULES.md 2).
 	RequestWindow = 10 * 60 * 1000
-	// IdempotencyWindow is how long an idempotency key names the run that it created.
+	// IdempotencyWindow is how long an idempotency key maps to the run that it created.
 	IdempotencyWindow = 24 * 60 * 60 * 1000
 )
 
-// SubmitRun starts a run from outside.
+// SubmitRun is an external request that starts a run.
 type SubmitRun struct {
-	// RequestID is a ULID: a repeat with the same one is answered with the same run.
+	// RequestID is a ULID. A duplicate request with the same ID is answered with the same run.
 	RequestID      string
 	Workspace      string
 	Module, Target string
 	Arguments      []state.Value
-	// Options override those with which the workflow is registered. An option that is empty here is off if Given names it.
+	// Options override the workflow's registered options. An empty option is turned off if Given
+	// names it.
 	state.Options
 	Given          []string
 	IdempotencyKey string
-	// At is when it is to start, log time in milliseconds; 0 = at once.
+	// At is the start time, in milliseconds of log time, or 0 to start immediately.
 	At int64 `codec:",omitempty"`
-	// ForAlert as in state.Run.
+	// ForAlert is as in state.Run.
 	ForAlert bool `codec:",omitempty"`
-	// Labels of the run.
+	// Labels are the labels of the run.
 	Labels state.Labels `codec:",omitempty"`
 }
 
@@ -55,18 +57,18 @@ func (r *SubmitRun) decide(d *decision) (Answer, error) {
 	return rootAnswer(run, r.Module, r.Target), nil
 }
 
-// CheckPriority says what is wrong with a priority; nil is none, and right.
+// CheckPriority returns an error if a priority is invalid. A nil priority is valid.
 func CheckPriority(p *int) error {
-	if p != nil && (*p < 0 || *p > state.MostPriority) {
-		return refuse(CodeBadRequest, "a priority is a number from 0 to %d, not %d", state.MostPriority, *p)
+	if p != nil && (*p < 0 || *p > state.MaxPriority) {
+		return refuse(CodeBadRequest, "a priority is a number from 0 to %d, not %d", state.MaxPriority, *p)
 	}
 	return nil
 }
 
-// maxAhead bounds how far ahead runs are planned, milliseconds.
+// maxAhead is how far in the future a run may be scheduled, in milliseconds.
 const maxAhead = 100 * 365 * 24 * 60 * 60 * 1000
 
-// start makes the run and queues its root. It may be that of a schedule.
+// start creates the run and queues its root. by is the schedule that starts it, or nil.
 func (r *SubmitRun) start(d *decision, by *state.Schedule) (string, error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return "", err
@@ -79,7 +81,7 @@ func (r *SubmitRun) start(d *decision, by *state.Schedule) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := d.presentAll(r.Workspace, o.WaitFor, arguments); err != nil {
+	if err := d.requireAwaitedUnpacked(r.Workspace, o.WaitFor, arguments); err != nil {
 		return "", err
 	}
 	run := &state.Run{
@@ -110,7 +112,7 @@ func (r *SubmitRun) start(d *decision, by *state.Schedule) (string, error) {
 	return run.ID, nil
 }
 
-// known gives the run that the request or its idempotency key has already created.
+// known returns the run that the request or its idempotency key has already created.
 func (r *SubmitRun) known(d *decision) (run string, err error) {
 	if run, err = d.seen(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
 		return run, err
@@ -129,8 +131,8 @@ func (r *SubmitRun) remember(d *decision, run string) {
 	}
 }
 
-// seen gives what a request from outside was answered with before; "" when it is new. What is older than is remembered
-// is refused.
+// seen returns the previous answer to an external request, or "" if the request is new. A request
+// older than the deduplication window is refused.
 func (d *decision) seen(requestID string) (answer string, err error) {
 	id, perr := ulid.ParseStrict(requestID)
 	if perr != nil {
@@ -147,7 +149,7 @@ func (d *decision) seen(requestID string) (answer string, err error) {
 	return "", nil
 }
 
-// remember keeps the answer to a request until its id would be refused as expired.
+// remember stores the answer to a request until its ID would be refused as expired.
 func (d *decision) remember(requestID, answer string) {
 	id, _ := ulid.ParseStrict(requestID)
 	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Answer: answer,
@@ -159,7 +161,8 @@ func rootAnswer(run, module, target string) Answer {
 	return Answer{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
 }
 
-// knownAnswer names a run that an earlier request created, whatever this one asked for.
+// knownAnswer returns an answer that names the run created by an earlier request, regardless of
+// what this request asked for.
 func (d *decision) knownAnswer(workspace, run string, err error) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
@@ -167,17 +170,17 @@ func (d *decision) knownAnswer(workspace, run string, err error) (Answer, error)
 	if r := d.Run(run); r != nil {
 		return rootAnswer(r.ID, r.Module, r.Target), nil
 	}
-	if err := d.present(workspace, run); err != nil {
+	if err := d.requireUnpacked(workspace, run); err != nil {
 		return Answer{}, err
 	}
-	return rootAnswer(run, "", ""), nil // its record was removed; nothing is run again for that
+	return rootAnswer(run, "", ""), nil // the run's record was removed; do not run it again
 }
 
-// newAttempt makes an attempt of a step, to be queued.
+// newAttempt creates an attempt of a step, to be queued.
 func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier state.Tier) *state.Execution {
 	e := &state.Execution{
 		Run: s.Run, Step: s.Number, Attempt: attempt, Workspace: workspace, Module: s.Module, Target: s.Target,
-		Type: s.Type, Tier: tier, CreatedAt: d.now, Due: true, Requires: effective(d.Run(s.Run), s).Text(),
+		Type: s.Type, Tier: tier, CreatedAt: d.now, Due: true, Requires: effectiveTags(d.Run(s.Run), s).Text(),
 		MemoKey: s.MemoKey, Once: s.Once, DeferKey: s.DeferKey, CacheKey: s.CacheKey, Priority: d.Run(s.Run).Priority,
 		Code: d.codeFor(s, workspace, attempt),
 	}
@@ -188,7 +191,7 @@ func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier
 	return e
 }
 
-// queue puts a new attempt into the queue, or sets its timer when it is to wait for so many milliseconds.
+// queue adds a new attempt to the queue, or sets its timer if it has a delay, in milliseconds.
 func (d *decision) queue(e *state.Execution, delay int64) {
 	if delay > 0 {
 		e.ExecuteAfter, e.Due = d.now+delay, false
@@ -203,14 +206,14 @@ func (d *decision) queue(e *state.Execution, delay int64) {
 	d.nowDue(e.ID())
 }
 
-// alphabet of ids: no vowels and nothing that reads like another.
+// alphabet holds the characters of IDs. It has no vowels and no easily confused characters.
 const alphabet = "bcdfghjklmnpqrstvwxyzBCDFGHJKLMNPQRSTVWXYZ23456789"
 
 func (d *decision) newRunID() string {
 	return d.newID("R", 6, func(id string) bool { return d.Run(id) != nil || d.Packed(id) != nil })
 }
 
-// newID makes an id of prefix and n random characters, one more for each collision.
+// newID returns an ID made of prefix and n random characters, plus one more for each collision.
 func (d *decision) newID(prefix string, n int, taken func(string) bool) string {
 	for {
 		id := []byte(prefix)

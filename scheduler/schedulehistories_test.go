@@ -20,8 +20,8 @@ type simSchedule struct {
 	held            map[string]bool  // executions whose processes are alive
 }
 
-// Whatever happens, each due time has exactly one outcome: a run, or a reason why there is none. And no run starts beside another one unless the
-// schedule allows that.
+// Whatever happens, each due time has exactly one outcome: a run, or a reason why there is none.
+// And no run starts beside another one unless the schedule allows that.
 func TestScheduleHistories(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {

@@ -8,22 +8,26 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// DefaultCatchUp is how old the latest missed time may be to be made up for, unless the schedule says otherwise, milliseconds.
+// DefaultCatchUp is the default maximum age, in milliseconds, at which the latest missed due time
+// is still run.
 const DefaultCatchUp = 60 * 60 * 1000
 
-// PutSchedule makes a schedule or changes one.
+// PutSchedule creates or updates a schedule.
 type PutSchedule struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing, however late it comes. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect, however
+	// late it arrives.
 	RequestID       string
 	Workspace, Name string
-	// Create makes one and refuses if the name is taken. Otherwise the fields of Plan that Given names are changed.
+	// Create creates the schedule, and refuses if the name is taken. Otherwise the fields of Plan
+	// named in Given are updated.
 	Create bool
 	Plan   state.Plan
 	Given  []string
-	Paused bool // from the beginning
+	Paused bool // start out paused
 }
 
-// scheduleName is what people may call a schedule. Those of code have a slash in them.
+// scheduleName matches the names that users may give a schedule. Names of schedules declared in
+// code contain a slash.
 var scheduleName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
 func (r *PutSchedule) decide(d *decision) (Answer, error) {
@@ -34,13 +38,13 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 		}
 		switch {
 		case r.Create && old != nil:
-			return "", taken(old, &r.Plan)
+			return "", scheduleNameTaken(old, &r.Plan)
 		case r.Create && !scheduleName.MatchString(r.Name):
 			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name is letters, digits, _, - and dots, at most 100", Details: map[string]string{"name": "invalid"}}
 		case !r.Create && old == nil:
 			return "", noSchedule(r.Name)
 		case !r.Create && old.Declared:
-			return "", declared(old, "change it there")
+			return "", declaredInCodeError(old, "change it there")
 		case !r.Create:
 			*s = *old
 			from, to := reflect.ValueOf(r.Plan), reflect.ValueOf(&s.Plan).Elem()
@@ -57,8 +61,8 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 	})
 }
 
-// plan writes a schedule with a new or changed plan. Unless it says when anew, what was due stays due; otherwise no time that has passed
-// becomes due.
+// plan writes a schedule with a new or changed plan. If the timing is unchanged, the due time is
+// kept. Otherwise no past time becomes due.
 func (d *decision) plan(s, old *state.Schedule) error {
 	p := &s.Plan
 	if slices.ContainsFunc(p.Requires["node"], func(id string) bool { return d.Member(id) != nil }) {
@@ -92,7 +96,8 @@ func (d *decision) plan(s, old *state.Schedule) error {
 	return d.planTimes(s, old)
 }
 
-// planTimes is the part of plan about due times. Code may name a calendar that is made later: its schedule has no due time until then, and Blocked says so.
+// planTimes is the part of plan that handles due times. Code may name a calendar that is created
+// later. Until then its schedule has no due time, which Blocked reports.
 func (d *decision) planTimes(s, old *state.Schedule) error {
 	p := &s.Plan
 	table, err := NewTimetable(&d.View, *p)
@@ -102,7 +107,7 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 		return nil
 	}
 	if err == nil && table.InWords() {
-		err = d.allow(inWords)
+		err = d.allow(workingDayFormat)
 	}
 	if err != nil {
 		return err
@@ -122,9 +127,10 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 	return nil
 }
 
-// onSchedule decides something about a schedule once for each request id. how may give the run that it started.
-func (d *decision) onSchedule(requestID, workspace, name string, how func(*state.Schedule) (run string, err error)) (Answer, error) {
-	known, err := d.repeated(requestID)
+// onSchedule makes a decision about a schedule once per request ID. apply may return the run that
+// it started.
+func (d *decision) onSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Answer, error) {
+	known, err := d.previousAnswer(requestID)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -136,13 +142,13 @@ func (d *decision) onSchedule(requestID, workspace, name string, how func(*state
 		if s != nil && s.Removed {
 			s = nil
 		}
-		if known, err = how(s); err != nil {
+		if known, err = apply(s); err != nil {
 			return Answer{}, err
 		}
 		if known == "" {
 			known = noRun
 		}
-		d.noted(requestID, known)
+		d.storeAnswer(requestID, known)
 	}
 	if known == noRun {
 		return Answer{WorkspaceID: workspace}, nil
@@ -150,18 +156,18 @@ func (d *decision) onSchedule(requestID, workspace, name string, how func(*state
 	return d.knownAnswer(workspace, known, nil)
 }
 
-// noRun is what is remembered of a request about a schedule that started no run.
+// noRun is the stored answer of a schedule request that started no run.
 const noRun = "-"
 
 func noSchedule(name string) *Error {
 	return &Error{Code: CodeNotFound, Message: "there is no schedule " + name, Hint: "'coflux schedules list' shows those that exist"}
 }
 
-func declared(s *state.Schedule, do string) *Error {
+func declaredInCodeError(s *state.Schedule, do string) *Error {
 	return &Error{Code: CodeBadRequest, Message: "schedule " + s.Name + " is in the code of module " + s.Plan.Module, Hint: do + "; it can be paused here"}
 }
 
-// PauseSchedule pauses a schedule or resumes it. Times that come in between are skipped.
+// PauseSchedule pauses or resumes a schedule. Due times during the pause are skipped.
 type PauseSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 	Resume                     bool
@@ -196,7 +202,7 @@ func (r *PauseSchedule) decide(d *decision) (Answer, error) {
 	})
 }
 
-// DeleteSchedule removes a schedule. Its runs go on.
+// DeleteSchedule removes a schedule. Its runs continue.
 type DeleteSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
@@ -207,14 +213,15 @@ func (r *DeleteSchedule) decide(d *decision) (Answer, error) {
 		case old == nil:
 			return "", noSchedule(r.Name)
 		case old.Declared:
-			return "", declared(old, "delete it there")
+			return "", declaredInCodeError(old, "delete it there")
 		}
 		d.Delete(old)
 		return "", nil
 	})
 }
 
-// RunSchedule starts a run of a schedule at once, whatever else runs. Its due times stay as they are. A backfill runs again what has failed.
+// RunSchedule starts a run of a schedule immediately, regardless of other runs. The due times are
+// unchanged. For a backfill, it reruns what has failed.
 type RunSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
@@ -227,7 +234,7 @@ func (r *RunSchedule) decide(d *decision) (Answer, error) {
 		f := d.firing(old)
 		run, err := "", error(nil)
 		if f.Plan.Each != nil {
-			err = f.again()
+			err = f.retryFailed()
 		} else {
 			run, err = f.run(d.now, f.Plan.Arguments)
 		}

@@ -11,7 +11,8 @@ import (
 
 const minute = 60 * 1000
 
-// scheduling is a rig with a schedule named s in a workspace with one agent; its log time begins at 12:00 UTC.
+// scheduling is a rig with a schedule named s in a workspace with one agent; its log time begins at
+// 12:00 UTC.
 func scheduling(t *testing.T, plan state.Plan) (*rig, string) {
 	r := newRig(t)
 	r.now = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC).UnixMilli()
@@ -143,8 +144,8 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-// After a power cut, it takes a moment until it is sure that nothing of the run before is alive. As that was completed, the next one waits for
-// this, and is not skipped.
+// After a power cut, it takes a moment until it is sure that nothing of the run before is alive. As
+// that was completed, the next one waits for this, and is not skipped.
 func TestARunAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})
@@ -183,7 +184,8 @@ func TestCatchUp(t *testing.T) {
 	}
 }
 
-// After an outage of a week the runs for each minute come one after the other, and none is forgotten.
+// After an outage of a week the runs for each minute come one after the other, and none is
+// forgotten.
 func TestCatchingUpWithEachOfMany(t *testing.T) {
 	t.Parallel()
 	r, w := scheduling(t, state.Plan{Cron: "*/5 * * * *", CatchUp: state.CatchUpAll})
@@ -381,7 +383,8 @@ func TestDeclaredSchedulesBeginPausedWhereTheyCouldDoHarm(t *testing.T) {
 	}
 }
 
-// An expression that an earlier version took, but that means nothing, pauses its schedule. A person sees why, and the others go on.
+// An expression that an earlier version took, but that means nothing, pauses its schedule. A person
+// sees why, and the others go on.
 func TestAStoredExpressionThatIsRefused(t *testing.T) {
 	t.Parallel()
 	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})

@@ -6,19 +6,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// schemaAfter is how long every node must have supported a schema number, in milliseconds, before the leader raises the
-// committed one although nothing uses the new formats. Until then the mesh can go back to the older version.
+// schemaAfter is how long, in milliseconds, every node must have supported a schema number before
+// the leader raises the committed number even though nothing uses the new formats. Until then the
+// mesh can be downgraded.
 const schemaAfter = 24 * 60 * 60 * 1000
 
-// New values in fields that older versions know. New fields, requests and tables have their rows in state.Introduced.
+// Formats for new values of fields that older versions already have. New fields, requests and
+// tables are listed in state.Introduced.
 var (
 	aliveAlerts = state.Format{Schema: 2, Release: "0.1.0", What: "an alert on alive"}
 	backAlerts  = state.Format{Schema: 2, Release: "0.1.0", What: "telling that a node is back"}
 	nodesByID   = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule for the id of a node"}
 )
 
-// RaiseSchema raises the committed schema number to what every node has supported for long enough. The leader asks for it when
-// SchemaDue says so. A repeat is harmless.
+// RaiseSchema raises the committed schema number to the one that every node has supported for long
+// enough. The leader issues it when SchemaDue returns a number. It is idempotent.
 type RaiseSchema struct{}
 
 func (r *RaiseSchema) decide(d *decision) (Answer, error) {
@@ -28,7 +30,8 @@ func (r *RaiseSchema) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// SchemaDue is the schema number to raise the committed one to, 0 if that one is to stay.
+// SchemaDue returns the number to which the committed schema number should be raised, or 0 if it
+// should not change.
 func SchemaDue(v *state.View, now int64) int {
 	to := 0
 	for m := range v.Members() {
@@ -42,15 +45,16 @@ func SchemaDue(v *state.View, now int64) int {
 			return 0
 		}
 	}
-	if to == 0 || len(behind(v, to)) > 0 {
+	if to == 0 || len(outdatedNodes(v, to)) > 0 {
 		return 0 // a worker is older
 	}
 	return to
 }
 
-// behind names the nodes and workers that do not support a schema number. A node that is away counts with what it last
-// reported, because it would meet the new formats when it returns.
-func behind(v *state.View, schema int) (names []string) {
+// outdatedNodes returns the names of the nodes and workers that do not support a schema number. A
+// node that is away counts with what it last reported, because it would encounter the new formats
+// when it returns.
+func outdatedNodes(v *state.View, schema int) (names []string) {
 	for m := range v.Members() {
 		if !m.Removed && !m.Supports(schema) {
 			name := m.Name
@@ -68,12 +72,13 @@ func behind(v *state.View, schema int) (names []string) {
 	return names
 }
 
-// allow raises the committed schema number for the first use of a format, or refuses it as long as older nodes would stop.
+// allow raises the committed schema number on the first use of a format, or refuses that use while
+// it would stop older nodes.
 func (d *decision) allow(f state.Format) error {
 	if d.Schema() >= f.Schema {
 		return nil
 	}
-	if late := behind(&d.View, f.Schema); len(late) > 0 {
+	if late := outdatedNodes(&d.View, f.Schema); len(late) > 0 {
 		return upgradeNeeded(f.What, f.Release, late)
 	}
 	d.putSchema(f.Schema)
@@ -90,8 +95,9 @@ func upgradeNeeded(what, release string, late []string) *Error {
 	return err
 }
 
-// schemaSince is from when on the schema number of a new member counts: like that of the nodes that supported it before, so
-// that a mesh which grows every day is not held back.
+// schemaSince returns the time from which a new member counts as supporting a schema number. It
+// inherits the time of the nodes that already support it, so that a mesh that grows every day is
+// not held back.
 func (d *decision) schemaSince(schema int) int64 {
 	since := d.now
 	for m := range d.Members() {
@@ -102,7 +108,7 @@ func (d *decision) schemaSince(schema int) int64 {
 	return since
 }
 
-// formatOf is the format of the highest schema number that a request uses.
+// formatOf returns the format with the highest schema number that a request uses.
 func formatOf(formats state.Formats, r Request) state.Format {
 	if len(formats) == 0 {
 		return state.Format{}
@@ -110,19 +116,19 @@ func formatOf(formats state.Formats, r Request) state.Format {
 	return formats.OfRequest(Name(r), bare(r))
 }
 
-// Unknown is a request of a newer version than this one, in place of which it is refused.
+// Unknown is a placeholder for a request from a newer version. It is always refused.
 type Unknown struct {
 	What, Release string
 	Schema        int
 }
 
 func (r *Unknown) decide(d *decision) (Answer, error) {
-	late := behind(&d.View, r.Schema)
+	late := outdatedNodes(&d.View, r.Schema)
 	if len(late) == 0 {
-		late = []string{"the one that leads"} // it was put back to an older version a moment ago
+		late = []string{"the one that leads"} // the leader was just downgraded
 	}
 	return Answer{}, r.Refuse(late...)
 }
 
-// Refuse answers the request, which needs a newer version of the nodes that are named.
+// Refuse returns the error that the request requires an upgrade of the named nodes.
 func (r *Unknown) Refuse(late ...string) *Error { return upgradeNeeded(r.What, r.Release, late) }

@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// later are the formats of a version that does not exist yet: a kind of request, and a field of a row.
+// later are the formats of a version that does not exist yet: a kind of request, and a field of a
+// row.
 var later = state.Formats{
 	{Schema: 2, Release: "0.2.0", What: "pausing a workspace", Request: "pause_workspace"},
 	{Schema: 3, Release: "0.3.0", What: "tags of a run", Table: state.TableRuns, Field: "Requires"},
@@ -57,8 +58,8 @@ func (r *rig) schema(want int) {
 	}
 }
 
-// TestNewFeatureWaitsForEveryNode: also for one that is away, because it would stop when it returns; not for one that was
-// removed.
+// TestNewFeatureWaitsForEveryNode: also for one that is away, because it would stop when it
+// returns; not for one that was removed.
 func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	r := laterRig(t)

@@ -6,18 +6,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// secretName is what an environment variable may be called.
+// secretName matches valid environment variable names.
 var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
 
-// ValidSecret tells whether a secret may have the name.
+// ValidSecret reports whether name is a valid secret name.
 func ValidSecret(name string) bool { return secretName.MatchString(name) }
 
-// SetSecret gives a secret of a workspace a value, in place of the one that it had.
+// SetSecret sets or replaces the value of a workspace's secret.
 type SetSecret struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID       string
 	Workspace, Name string
-	// Sealed is the value as the node that was asked has encrypted it.
+	// Sealed is the value, encrypted by the node that received the request.
 	Sealed []byte
 	By     string // the caller's name, "" if it has none
 }
@@ -29,7 +29,7 @@ func (r *SetSecret) decide(d *decision) (Answer, error) {
 	})
 }
 
-// DeleteSecret forgets a secret that was set in the workspace itself.
+// DeleteSecret deletes a secret that was set in the workspace itself.
 type DeleteSecret struct {
 	RequestID, Workspace, Name string // as in SetSecret
 }
@@ -49,9 +49,10 @@ func (r *DeleteSecret) decide(d *decision) (Answer, error) {
 	})
 }
 
-// changeSecret decides a change once for each request id, so that one that arrives again does not undo what came after it.
-func (d *decision) changeSecret(requestID, workspace, name string, how func() error) (Answer, error) {
-	if known, err := d.repeated(requestID); known != "" || err != nil {
+// changeSecret applies a change once per request ID, so that a duplicate does not undo later
+// changes.
+func (d *decision) changeSecret(requestID, workspace, name string, apply func() error) (Answer, error) {
+	if known, err := d.previousAnswer(requestID); known != "" || err != nil {
 		return Answer{WorkspaceID: known}, err
 	}
 	if _, err := d.workspace(workspace); err != nil {
@@ -60,9 +61,9 @@ func (d *decision) changeSecret(requestID, workspace, name string, how func() er
 	if !ValidSecret(name) {
 		return Answer{}, refuse(CodeBadRequest, "a secret's name is letters, digits and _, and does not begin with a digit")
 	}
-	if err := how(); err != nil {
+	if err := apply(); err != nil {
 		return Answer{}, err
 	}
-	d.noted(requestID, workspace)
+	d.storeAnswer(requestID, workspace)
 	return Answer{WorkspaceID: workspace}, nil
 }

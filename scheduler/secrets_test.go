@@ -2,7 +2,8 @@ package scheduler
 
 import "testing"
 
-// TestSecretsAreInherited: a workspace has its own secrets and those of its bases, and the nearest one counts.
+// TestSecretsAreInherited: a workspace has its own secrets and those of its bases, and the nearest
+// one counts.
 func TestSecretsAreInherited(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

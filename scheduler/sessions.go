@@ -6,36 +6,40 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// WorkerPrefix begins the node id of an agent that is a process of its own and no node of the mesh. Ids of nodes never begin
-// with it.
+// WorkerPrefix is the prefix of the node ID of a worker: an agent that runs as a standalone process
+// and is not a node of the mesh. IDs of nodes never start with it.
 const WorkerPrefix = "worker-"
 
-// OpenSession registers an agent. A repeat is harmless.
+// OpenSession registers an agent. It is idempotent.
 //
-// It is also a statement (../node/RULES.md 6): the agent's node holds its data directory and has killed whatever an earlier boot
-// left behind, so earlier sessions of the node are lost at once.
+// It also asserts (../node/RULES.md 6) that the agent's node holds its data directory and has
+// killed any processes left by an earlier boot, so earlier sessions of the node are lost
+// immediately.
 //
-// Agents never send the id of a session that they know to be lost. Once its row has been swept away, the id would count as new, and
-// displace a session of the same start of the node.
+// Agents never send the ID of a session that is known to them as lost. Once its row has been swept,
+// the ID would count as new and displace a session of the same boot of the node.
 type OpenSession struct {
-	// Session is the id, chosen by the agent: fresh and unguessable at each start and after each loss.
+	// Session is the ID, chosen by the agent. It is fresh and unguessable at each start and after
+	// each loss.
 	Session string
 	Project string
-	// Workspace is the name of the one that it serves, made when it does not exist.
+	// Workspace is the name of the workspace to serve. It is created if it does not exist.
 	Workspace string
-	// WorkspaceID is the one that an earlier session of this start of the node served, "" for the first session. It is
-	// served again under whatever name; where it was archived, one of the name is not made, only served if it is there.
+	// WorkspaceID is the workspace that an earlier session of this boot of the node served, or ""
+	// for the first session. It is served again even if it was renamed. If it was archived, a
+	// workspace named Workspace is served if it exists, but is not created.
 	WorkspaceID    string
 	Node, NodeName string
-	// Boot of the node; later boots of a node compare greater.
+	// Boot identifies the boot of the node. Later boots compare greater.
 	Boot    string
 	Slots   int
 	Targets []state.DeclaredTarget
-	// Provides and Accepts are its tags. It also provides node:NAME, unless Provides has a tag node (NodeTag).
+	// Provides and Accepts are the agent's tags. It also provides node:NAME, unless Provides has a
+	// node tag (see NodeTag).
 	Provides, Accepts state.Tags
-	// Resources are what it has for executions that need some.
+	// Resources are the resources available to executions.
 	Resources state.Amounts `codec:",omitempty"`
-	// Schema is the highest schema number whose frames the agent understands.
+	// Schema is the highest schema number whose frames the agent supports.
 	Schema int
 }
 
@@ -75,7 +79,7 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	return Answer{WorkspaceID: w.ID}, nil
 }
 
-// served is the workspace that the session is for.
+// served returns the workspace that the session serves.
 func (r *OpenSession) served(d *decision) (*state.Workspace, error) {
 	before := d.Workspace(r.WorkspaceID)
 	if before == nil || before.Project != r.Project {
@@ -90,13 +94,13 @@ func (r *OpenSession) served(d *decision) (*state.Workspace, error) {
 	return nil, refuse(CodeNotFound, "workspace %s was archived: create it again, or restart the node to do so", r.Workspace)
 }
 
-// archived tells whether a workspace was archived.
+// archived reports whether a workspace is archived.
 func (d *decision) archived(workspace string) bool {
 	w := d.Workspace(workspace)
 	return w != nil && !w.Live()
 }
 
-// UpdateSession changes what an agent offers: its targets after a reload, or that it drains.
+// UpdateSession updates an agent's targets after a reload, or marks it as draining.
 type UpdateSession struct {
 	Session  string
 	Targets  []state.DeclaredTarget
@@ -121,8 +125,8 @@ func (r *UpdateSession) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// LoseSession gives a session up: its lease has run out at the leader, or a person states that its processes
-// are gone. A session that is unknown is lost already.
+// LoseSession marks a session as lost, because its lease has expired at the leader or an operator
+// has declared its processes gone. An unknown session is already lost.
 type LoseSession struct {
 	Session string
 	Reason  string
@@ -137,7 +141,7 @@ func (r *LoseSession) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// lose fences a session from this entry on; the sweep abandons what it held.
+// lose fences a session from this log entry on. A sweep abandons its executions.
 func (d *decision) lose(old *state.Session, reason string) {
 	if old.State == state.SessionLost {
 		return
@@ -146,5 +150,5 @@ func (d *decision) lose(old *state.Session, reason string) {
 	s.State, s.Reason = state.SessionLost, reason
 	d.Put(&s)
 	d.Put(&state.Sweep{ID: "session " + s.ID, Kind: state.SweepSession, Subject: s.ID, Reason: reason})
-	d.tell(EventSessionLost, s.ID, state.ExecutionID{})
+	d.emit(EventSessionLost, s.ID, state.ExecutionID{})
 }

@@ -8,28 +8,30 @@ import (
 
 // PutSetting changes a replicated setting.
 type PutSetting struct {
-	// Name is one of state's, or, for those that may be scoped, what state.Scoped gives.
+	// Name is a setting name from package state or, for a setting that may be scoped, a result of
+	// state.Scoped.
 	Name  string
 	Value int64
-	// Seed leaves a setting alone that has a value already.
+	// Seed leaves the setting unchanged if it already has a value.
 	Seed bool
 }
 
-// bounds of each setting; others are refused.
+// bounds holds the valid range of each setting. Other settings are refused.
 var bounds = map[string][2]int64{
 	state.SettingVoters:     {1, 9},
 	state.SettingShortLease: {3_000, 300_000},
 	state.SettingLease:      {3_000, MaxLease},
-	// From a second, so that nothing leaves while the executions that waited for it are still told.
+	// At least one second, so that no run is archived while the executions that waited for it are
+	// still being notified.
 	state.SettingArchiveAfter: {1_000, 365 * 24 * 60 * 60 * 1000},
-	// Not below the window of idempotency keys, which name runs.
+	// At least the window of idempotency keys, which refer to runs.
 	state.SettingKeepAge:   {IdempotencyWindow, 1000 * 365 * 24 * 60 * 60 * 1000},
 	state.SettingKeepRuns:  {0, 1 << 50},
 	state.SettingKeepBytes: {0, 1 << 60},
 	state.SettingPaused:    {0, 1},
 }
 
-// Check says what is wrong with a setting's name or value.
+// Check returns an error if the setting's name or value is invalid.
 func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
 	limit, ok := bounds[name]

@@ -6,8 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// nowDue does what comes before placement when the time of an execution has come, and again when what it waits for is final:
-// a first attempt may be a cache hit, waiting or not, and a call of a workflow becomes a run of its own.
+// nowDue runs the checks that precede placement. It is called when an execution becomes due, and
+// again when what it waits for is final. A first attempt may be a cache hit, whether or not it is
+// waiting, and a workflow call becomes a separate run.
 func (d *decision) nowDue(id state.ExecutionID) {
 	e := d.Execution(id)
 	if id.Attempt == 1 && e.Timely() && e.CacheKey != "" {
@@ -21,13 +22,14 @@ func (d *decision) nowDue(id state.ExecutionID) {
 	}
 }
 
-// maxSpawnArguments bounds the arguments of a call that becomes a run, in bytes as sizeOf counts them: what is written then
-// must fit an entry, or it would hold up whatever is due after it.
+// maxSpawnArguments is the maximum size of the arguments of a call that becomes a run, in bytes as
+// counted by sizeOf. The rows written for the run must fit in one log entry, or they would block
+// everything that is due afterwards.
 const maxSpawnArguments = state.MaxEntry * 3 / 4
 
-// sizeOf is what values take in a row, bytes, at most.
+// sizeOf returns an upper bound on the size of values in a row, in bytes.
 func sizeOf(values []state.Value) (bytes int) {
-	const fields = 64 // names of fields and lengths, of a value or a reference
+	const fields = 64 // field names and lengths of a value or reference
 	for i := range values {
 		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Exact) + fields
 		for _, r := range values[i].References {
@@ -37,14 +39,14 @@ func sizeOf(values []state.Value) (bytes int) {
 	return bytes
 }
 
-// spawn starts a run for the call of a workflow: with the arguments, tags, retries, cache and timeout of the
-// call; what comes before the start, delay and defer, is over, but for the pauses of what recurs. Its caller waits
-// for its root, so that comes before new runs.
+// spawn starts a run for a workflow call, with the call's arguments, tags, retries, cache and
+// timeout. Delay and defer apply before the start and are already done, except for the interval of
+// a recurrent workflow. The caller waits for the run's root, so the root is placed before new runs.
 func (d *decision) spawn(e *state.Execution, call *state.Step) {
 	caller := d.Run(e.Run)
 	run := &state.Run{
 		ID: d.newRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.now, Steps: 1,
-		Requires: effective(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
+		Requires: effectiveTags(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
 		ScheduledAt: caller.ScheduledAt, Zone: caller.Zone, Priority: caller.Priority, Labels: caller.Labels,
 		FirstBy: cmp.Or(caller.CreatedBy, caller.FirstBy),
 	}
@@ -63,7 +65,8 @@ func (d *decision) spawn(e *state.Execution, call *state.Step) {
 	d.queue(first, 0)
 }
 
-// spawned is the root that the call of a workflow has become, nil when it is none.
+// spawned returns the root execution of the run that a workflow call started, or nil if e started
+// none.
 func (d *decision) spawned(e *state.Execution) *state.Execution {
 	if e.Result == nil || e.Result.Type != state.ResultSpawned {
 		return nil

@@ -137,7 +137,8 @@ func TestCancellationReachesRunsThatWereCalled(t *testing.T) {
 
 func (r *rig) callOf(parent string) *SubmitStep { return call("S1", parent, 1) }
 
-// From the entry of a cancellation on nothing below it becomes a run or is run again, in whatever run it is.
+// From the entry of a cancellation on nothing below it becomes a run or is run again, in whatever
+// run it is.
 func TestWhatIsBeingCancelledBecomesNoRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -221,7 +222,8 @@ func TestMemoisedCallsThatBecameSomethingElse(t *testing.T) {
 	}
 }
 
-// A call of a workflow that was accepted becomes a run when its time has come, however large: it never holds up the timers.
+// A call of a workflow that was accepted becomes a run when its time has come, however large: it
+// never holds up the timers.
 func TestTheLargestCallThatIsAcceptedBecomesARun(t *testing.T) {
 	t.Parallel()
 	calls := func(size int) (r *rig, root string, reply Reply) {

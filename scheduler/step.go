@@ -10,11 +10,11 @@ import (
 
 // Limits of one batch. What does not fit is decided in the next.
 const (
-	// MaxRequests of one batch.
+	// MaxRequests is the maximum number of requests in one batch.
 	MaxRequests = 512
 	// maxSweep is the number of rows that sweeps change in one batch.
 	maxSweep = 500
-	// sweepChunk is the number of those that one transaction changes.
+	// sweepChunk is the number of rows that a sweep changes in one transaction.
 	sweepChunk = 50
 	// maxPlace is the number of executions placed in one batch.
 	maxPlace = 500
@@ -22,27 +22,29 @@ const (
 	maxDue = 500
 )
 
-// Input is all that a batch of decisions depends on beside the state.
+// Input is everything that a batch of decisions depends on besides the state.
 type Input struct {
-	// Now is log time, milliseconds.
+	// Now is the log time, in milliseconds.
 	Now int64
-	// Random makes ids.
+	// Random is used to generate IDs.
 	Random *rand.Rand
-	// Soft is what the leader knows of its agents without Raft.
+	// Soft is the leader's unreplicated state about its agents.
 	Soft Soft
-	// Requests in the order in which they arrived.
+	// Requests are in order of arrival.
 	Requests []Request
-	// NoRuns says that schedules and triggers start nothing for now.
+	// NoRuns temporarily prevents schedules and triggers from starting runs.
 	NoRuns bool
-	// Replan says that stored due times may have been computed with other time zone rules or holidays.
+	// Replan reports that stored due times may have been computed with different time zone rules or
+	// holidays.
 	Replan bool
-	// Log is told of bugs: a decision that panicked. May be nil.
+	// Log, if non-nil, is called when a decision panics, which is a bug.
 	Log func(msg string, args ...any)
 	// Sizes are set in tests only.
 	Sizes Sizes
 }
 
-// Sizes replace constants, each if it is not 0. So a test sees sweeps in the middle without thousands of rows.
+// Sizes overrides constants with its non-zero fields, so that a test can observe a partial sweep
+// without thousands of rows.
 type Sizes struct {
 	Sweep      int   // instead of maxSweep
 	Erase      int   // instead of maxErase
@@ -53,38 +55,41 @@ func (s Sizes) orDefault() Sizes {
 	return Sizes{cmp.Or(s.Sweep, maxSweep), cmp.Or(s.Erase, maxErase), cmp.Or(s.AssetTouch, assetTouch)}
 }
 
-// Output is what a batch gave beside the changed scratch.
+// Output is the result of a batch, besides the changed scratch.
 type Output struct {
-	// Replies to the first len(Replies) requests; the rest belongs into the next batch.
+	// Replies holds the replies to the first len(Replies) requests. The other requests belong in
+	// the next batch.
 	Replies []Reply
-	// Events are what agents have to be told once the entry is committed.
+	// Events must be sent to agents once the log entry is committed.
 	Events []Event
-	// More is set when sweeps, timers or placement have more to do at once.
+	// More is set when sweeps, timers or placement have more work to do immediately.
 	More bool
-	// Again is the log time at which placement has more to do, if nothing happens before; 0 for never.
+	// Again is the log time at which placement has more work if nothing happens earlier, or 0 for
+	// never.
 	Again int64
 }
 
-// EventKind says what an agent has to be told.
+// EventKind is the type of an Event.
 type EventKind uint8
 
 // The kinds of events.
 const (
-	// EventAssigned: the execution was given to Session.
+	// EventAssigned means that the execution was assigned to Session.
 	EventAssigned EventKind = iota + 1
-	// EventFinished: the execution has a result, and what waits for it goes on.
+	// EventFinished means that the execution has a result, and its waiters continue.
 	EventFinished
-	// EventAbort: Session must kill the execution's process.
+	// EventAbort means that Session must kill the execution's process.
 	EventAbort
-	// EventSessionLost: Session is fenced.
+	// EventSessionLost means that Session is fenced.
 	EventSessionLost
-	// EventResponded: Input has its response, and what waits for it goes on.
+	// EventResponded means that Input has a response, and its waiters continue.
 	EventResponded
-	// EventWanted: a suspended execution waits for an item of Stream, whose writer may have to go on.
+	// EventWanted means that a suspended execution waits for an item of Stream, whose writer may
+	// need to continue.
 	EventWanted
 )
 
-// Event is one thing that agents have to be told.
+// Event is a message to be sent to agents.
 type Event struct {
 	Kind      EventKind
 	Session   string
@@ -99,18 +104,18 @@ type decision struct {
 	now    int64
 	random *rand.Rand
 	events []Event
-	// by is the client that asks, nil for the mesh itself.
+	// by is the requesting client, or nil for the mesh itself.
 	by      *Principal
 	sizes   Sizes
 	formats state.Formats
 }
 
-func (d *decision) tell(kind EventKind, session string, e state.ExecutionID) {
+func (d *decision) emit(kind EventKind, session string, e state.ExecutionID) {
 	d.events = append(d.events, Event{Kind: kind, Session: session, Execution: e})
 }
 
-// Step decides a batch on the scratch: the requests in order, then what has fallen due, sweeps and placement. It is
-// the only place where decisions are made, and depends on nothing but its arguments.
+// Step decides a batch on the scratch: the requests in order, then due timers, sweeps and
+// placement. It is the only place where decisions are made, and it depends only on its arguments.
 func Step(scratch *state.Scratch, in Input) Output {
 	b := &batch{Input: in, scratch: scratch}
 	b.Sizes = b.Sizes.orDefault()
@@ -124,15 +129,15 @@ func Step(scratch *state.Scratch, in Input) Output {
 		}
 		b.out.Replies = append(b.out.Replies, reply)
 	}
-	b.fallDue()
+	b.fireTimers()
 	b.replan()
 	b.schedules()
-	b.forget()
-	b.forgetStarts()
+	b.expireRequests()
+	b.expireStarts()
 	b.sweep()
 	b.release()
 	b.takeOver()
-	b.arrivals()
+	b.startTriggeredRuns()
 	b.place()
 	return b.out
 }
@@ -164,8 +169,9 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 	return reply, false
 }
 
-// try runs a decision in a transaction of its own and keeps its events if it is accepted. If the decision writes a format that
-// the committed schema number does not allow yet, that number is raised with it, or it is refused.
+// try runs a decision in its own transaction and keeps its events if it is accepted. If the
+// decision writes a format that the committed schema number does not allow yet, either the number
+// is raised with it or the decision is refused.
 func (b *batch) try(decide func(*decision) error) error {
 	err := b.tryOnce(decide)
 	var early *state.NotYet
@@ -198,7 +204,7 @@ func (b *batch) tryOnce(decide func(*decision) error) error {
 	return err
 }
 
-// asError makes the refusal that the asker sees.
+// asError converts err to the refusal that the requester sees.
 func asError(err error) *Error {
 	var e *Error
 	var large *state.TooLarge

@@ -2,29 +2,32 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// SubmitStep is a call that a running execution makes.
+// SubmitStep is a call made by a running execution.
 type SubmitStep struct {
 	// Session is the fencing token of the agent that runs Parent.
 	Session string
 	Parent  string
-	// Number of the request among those of Parent, from 1: a repeat is recognised by it.
+	// Number is the sequence number of the request within Parent, from 1. It identifies duplicates.
 	Number         int64
 	Module, Target string
 	Type           state.TargetType
 	Arguments      []state.Value
-	// Options of the step. For a workflow they override those with which it is registered, as in SubmitRun.
+	// Options are the options of the step. For a workflow they override its registered options, as
+	// in SubmitRun.
 	state.Options
 	Given []string
-	// Memo replaces that of Options: it may select arguments.
+	// Memo replaces Options.Memo, and may select arguments.
 	Memo *Memo
 	CallOptions
-	// Once means that the call is not repeated after a loss of its node or process, whatever its run or Retries say.
+	// Once prevents the call from being repeated after the loss of its node or process, regardless
+	// of its run and Retries.
 	Once bool
-	// Equal is how many equal calls (CallKey) Parent has made before. Only durable runs ask.
+	// Equal is the number of equal calls (see CallKey) that Parent has made before. Only durable
+	// runs use it.
 	Equal int
 	// CanonicalEqual is the same count by CanonicalCallKey.
 	CanonicalEqual int `codec:",omitempty"`
-	// Streams is how it writes its streams, as in state.Step.
+	// Streams holds the step's stream settings, as in state.Step.
 	Streams string
 	// Item is set for an item of a map that was in a batch before.
 	Item *ItemCall `codec:",omitempty"`
@@ -32,16 +35,17 @@ type SubmitStep struct {
 	Replay Replay `codec:",omitempty"`
 }
 
-// CallOptions are what only calls can say, and submissions cannot. The agent reads them straight from what Python sends, by the names in JSON.
+// CallOptions holds the options that apply to calls but not to submissions. The agent decodes them
+// directly from Python's message, by their JSON names.
 type CallOptions struct {
 	Group *int `json:"group_id" codec:"Group"`
-	// Items is how many calls of the target the step stands for, as in state.Step.
+	// Items is the number of calls of the target that the step represents, as in state.Step.
 	Items int `json:"items" codec:"Items"`
-	// SameNode lets only the node of Parent run it.
+	// SameNode restricts the call to the node of Parent.
 	SameNode bool `json:"same_node" codec:",omitempty"`
 }
 
-// maxStreamSettings bounds SubmitStep.Streams, bytes.
+// maxStreamSettings is the maximum length of SubmitStep.Streams, in bytes.
 const maxStreamSettings = 200
 
 func (r *SubmitStep) session() *string { return &r.Session }
@@ -55,7 +59,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if s := d.StepByCause(parent.ID(), r.Number); s != nil {
-		return childAnswer(s), nil // a repeat: fencing first, so that the dead learn nothing either
+		return childAnswer(s), nil // a duplicate; checked after fencing so that a fenced execution gets no answer
 	}
 	if h := d.Hit(parent.ID(), r.Number); h != nil {
 		return foundAnswer(h.Execution, r), nil
@@ -71,7 +75,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeBadRequest, "target type %q is neither task nor workflow", r.Type)
 	}
 	if r.Type == state.TypeWorkflow {
-		r = d.callOfRegistered(parent.Workspace, r)
+		r = d.withRegisteredOptions(parent.Workspace, r)
 	}
 	if err := CheckTags(r.Requires); err != nil {
 		return Answer{}, refuse(CodeBadRequest, "requires: %s", err)
@@ -91,7 +95,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	if err := d.presentAll(parent.Workspace, r.WaitFor, arguments); err != nil {
+	if err := d.requireAwaitedUnpacked(parent.Workspace, r.WaitFor, arguments); err != nil {
 		return Answer{}, err
 	}
 	if size := sizeOf(arguments); r.Type == state.TypeWorkflow && size > maxSpawnArguments {
@@ -128,7 +132,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		}
 		if found != nil {
 			if own {
-				found = firstAttempt(&d.View, found) // as the call was answered, so that handles passed on are equal again
+				found = firstAttempt(&d.View, found) // the original answer, so that handles passed on are equal again
 			}
 			return d.recordCall(parent, r, d.hit(parent, r, found)), nil
 		}
@@ -165,7 +169,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	d.Put(&run)
 	d.Put(step)
 	if key != "" && own {
-		d.inherit(step, parent.Workspace)
+		d.inheritCheckpoints(step, parent.Workspace)
 	}
 	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); stands {
 		d.recordFailure(item, first)
@@ -177,7 +181,8 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	return d.recordCall(parent, r, answer), nil
 }
 
-// setOptions checks how a call is to be made and keeps it in its step, which has its arguments.
+// setOptions validates the options of a call and stores them in its step, whose arguments must
+// already be set.
 func setOptions(s *state.Step, o state.Options) (err error) {
 	s.WaitFor, s.Recurrent, s.Cache = o.WaitFor, o.Recurrent, o.Cache
 	if s.Delay, s.Timeout = max(o.Delay, 0), max(o.Timeout, 0); s.Delay > maxBackoff || s.Timeout > maxBackoff {
@@ -189,7 +194,7 @@ func setOptions(s *state.Step, o state.Options) (err error) {
 	if err := checkParams("wait_for", Params{Indexes: s.WaitFor}); err != nil {
 		return err
 	}
-	if s.Retries, err = normalRetries(o.Retries); err != nil {
+	if s.Retries, err = normalizeRetries(o.Retries); err != nil {
 		return err
 	}
 	if s.DeferKey, err = deferKey(s, o.Defer); err != nil {
@@ -204,8 +209,9 @@ func childAnswer(s *state.Step) Answer {
 	return Answer{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
 }
 
-// live gives the execution if the session may speak for it. With err set the execution is known to the session but can
-// change nothing any more; without an execution the session is fenced.
+// live returns the execution if the session may act on its behalf. If it returns both an execution
+// and an error, the execution belongs to the session but can no longer change anything. If it
+// returns no execution, the session is fenced.
 func (d *decision) live(session, execution string) (*state.Execution, error) {
 	id, ok := state.ParseExecutionID(execution)
 	if !ok {
@@ -266,7 +272,7 @@ func (r *AddDependency) decide(d *decision) (Answer, error) {
 			}
 			continue
 		}
-		if err := d.present(e.Workspace, state.RunOf(on)); err != nil {
+		if err := d.requireUnpacked(e.Workspace, state.RunOf(on)); err != nil {
 			return Answer{}, err
 		}
 		if !d.HasDependency(e.ID().String(), on) && (Visible(&d.View, e.Workspace, on) != nil || VisibleInput(&d.View, e.Workspace, on) != nil) {

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Reasons for which a stream ends, as readers know them.
+// Reasons for the end of a stream, as reported to readers.
 const (
 	StreamComplete  = "complete"
 	StreamErrored   = "errored"
@@ -18,13 +18,15 @@ const (
 	StreamRecurred  = "recurred"
 )
 
-// maxStreams is how many streams an execution may write.
+// maxStreams is the maximum number of streams that an execution may write.
 const maxStreams = 1000
 
-// OpenStream gives a running execution a stream to write. After a suspension, that is the stream which was opened at the same position before.
+// OpenStream opens a stream for a running execution to write. After a suspension, it reopens the
+// stream that was previously opened at the same position.
 type OpenStream struct {
 	Session, Execution string
-	// Position is the number of the request among those of the execution, from 0. A repeat is recognised by it.
+	// Position is the sequence number of the request within the execution, from 0. It identifies
+	// duplicates.
 	Position int
 }
 
@@ -56,12 +58,12 @@ func (r *OpenStream) decide(d *decision) (Answer, error) {
 	return Answer{Stream: s.ID().String(), Length: d.Length(s.ID()), Ended: s.Ending != nil}, nil
 }
 
-// WriteStream adds items to a stream, ends it, or does both. It may come after the result of the execution, whose process goes on as long
-// as it has streams to write.
+// WriteStream appends items to a stream, ends it, or both. It may arrive after the execution's
+// result, because the process keeps running as long as it has streams to write.
 type WriteStream struct {
 	Session, Execution string
 	Index              int
-	// First is the number of the first of Items. Those that are there already are a repeat.
+	// First is the index of the first of Items. Items that the stream already has are duplicates.
 	First  int64
 	Items  []state.Value
 	Ending *state.Ending
@@ -80,7 +82,7 @@ func (r *WriteStream) decide(d *decision) (Answer, error) {
 	}
 	length := d.Length(s.ID())
 	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.Ending != nil) {
-		return Answer{}, nil // a repeat
+		return Answer{}, nil // a duplicate
 	}
 	if s.Ending != nil {
 		return Answer{}, refuse(CodeFenced, "stream %s has ended (%s)", s.ID(), s.Ending.Reason)
@@ -107,7 +109,7 @@ func (d *decision) endStream(s *state.Stream, ending *state.Ending) {
 	d.wakeReaders(s.ID())
 }
 
-// openStreams are those that an execution writes, or may go on with.
+// openStreams returns the streams that an execution is writing or may resume.
 func (d *decision) openStreams(e *state.Execution) (open []*state.Stream) {
 	for s := range d.StreamsOf(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
@@ -117,8 +119,9 @@ func (d *decision) openStreams(e *state.Execution) (open []*state.Stream) {
 	return open
 }
 
-// passOn keeps the streams of a suspended execution for the next attempt, which opens them all again, also those that have ended.
-func (d *decision) passOn(e, next *state.Execution) {
+// transferStreams transfers the streams of a suspended execution to the next attempt, which reopens
+// all of them, including those that have ended.
+func (d *decision) transferStreams(e, next *state.Execution) {
 	for _, s := range slices.Collect(d.StreamsOf(e.ID().StepID())) {
 		if s.Attempt == e.Attempt {
 			own := *s
@@ -128,15 +131,16 @@ func (d *decision) passOn(e, next *state.Execution) {
 	}
 }
 
-// endStreams ends what an execution has not ended itself.
+// endStreams ends the streams that an execution has left open.
 func (d *decision) endStreams(e *state.Execution, ending *state.Ending) {
 	for _, s := range d.openStreams(e) {
 		d.endStream(s, ending)
 	}
 }
 
-// StreamEnding says why nothing follows in a stream, nil while items may follow. If the writer has failed as a whole, its error is that of
-// the stream. If it has ended in another way before its stream did, the error says which step that was, and what has happened.
+// StreamEnding returns the reason why a stream has ended, or nil while more items may follow. If
+// the writer itself failed, its error is the stream's error. If the writer ended in another way
+// before its stream did, the error names the step and describes what happened.
 func StreamEnding(v *state.View, s *state.Stream) *state.Ending {
 	if s.Ending == nil || s.Ending.Reason == StreamComplete || s.Ending.Reason == StreamErrored && s.Ending.Error != nil {
 		return s.Ending
@@ -151,29 +155,31 @@ func StreamEnding(v *state.View, s *state.Stream) *state.Ending {
 		} else if e.Result != nil && lossReason(e.Result) != "" {
 			message += ": " + lossReason(e.Result)
 		}
-		ending.Error = lostBy(message)
+		ending.Error = streamError(message)
 	case e.Result != nil:
 		ending.Error = e.Result.Error
 	}
 	return &ending
 }
 
-// lostBy is the error of a stream whose writer has not raised one, nil without a reason.
-func lostBy(reason string) *state.Error {
+// streamError returns the error for a stream whose writer did not raise one, or nil if reason is
+// empty.
+func streamError(reason string) *state.Error {
 	if reason == "" {
 		return nil
 	}
 	return &state.Error{Message: reason}
 }
 
-// streamsAfter decides what becomes of the streams of an execution that has its result. After a value its process may go on writing.
-// Then the execution keeps its lease, which has the streams end when the node is lost. After a suspension it has none: see passOn.
+// streamsAfter updates the streams of an execution that has its result. After a value, the process
+// may continue writing. The execution then keeps its lease, so that the streams end if the node is
+// lost. After a suspension it has no streams; see transferStreams.
 func (d *decision) streamsAfter(e *state.Execution) {
 	reason := StreamAbandoned
 	switch r := e.Result; r.Type {
 	case state.ResultValue:
 		for _, s := range d.openStreams(e) {
-			if s.Paused { // it was not opened again
+			if s.Paused { // not reopened
 				d.endStream(s, &state.Ending{Reason: StreamComplete})
 			}
 		}
@@ -196,19 +202,20 @@ func (d *decision) streamsAfter(e *state.Execution) {
 	d.endStreams(e, &state.Ending{Reason: reason})
 }
 
-// streaming tells whether an execution has given its value and still writes a stream.
+// streaming reports whether an execution has returned its value and is still writing a stream.
 func (d *decision) streaming(e *state.Execution) bool {
 	return e.Result != nil && e.Result.Type == state.ResultValue && len(d.openStreams(e)) > 0
 }
 
-// cancelStreams ends an execution that is streaming, or the attempt that goes on with its streams, and does nothing to others.
+// cancelStreams cancels a streaming execution, or the attempt that continues its streams. It has no
+// effect on other executions.
 func (d *decision) cancelStreams(e *state.Execution, reason string) {
 	if e.Result == nil || e.Result.Type != state.ResultValue {
 		return
 	}
 	if len(d.openStreams(e)) > 0 {
 		d.endStreams(e, &state.Ending{Reason: StreamCancelled})
-		d.tell(EventAbort, e.Session, e.ID())
+		d.emit(EventAbort, e.Session, e.ID())
 		return
 	}
 	for s := range d.StreamsOf(e.ID().StepID()) {
@@ -219,9 +226,10 @@ func (d *decision) cancelStreams(e *state.Execution, reason string) {
 	}
 }
 
-// Spoiled tells whether an execution has given a value with a stream that has ended too early, so that no other call should get it. Later attempts
-// may have gone on with the stream.
-func Spoiled(v *state.View, e *state.Execution) bool {
+// HasTruncatedStream reports whether an execution returned a value with a stream that ended
+// prematurely, so that no other call should reuse the value. Later attempts may have continued the
+// stream.
+func HasTruncatedStream(v *state.View, e *state.Execution) bool {
 	if e.Result == nil {
 		return false
 	}
@@ -233,8 +241,8 @@ func Spoiled(v *state.View, e *state.Execution) bool {
 	return false
 }
 
-// streamed tells whether an execution has opened a stream. Its readers would never see the items of another attempt, so none follows its
-// loss.
+// streamed reports whether an execution has opened a stream. Its readers would never see the items
+// of another attempt, so no attempt follows its loss.
 func streamed(v *state.View, e *state.Execution) bool {
 	for s := range v.StreamsOf(e.ID().StepID()) {
 		if s.Attempt == e.Attempt {

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestStreamsInRandomHistories: a task opens, writes and ends streams while its process, its session and its step meet all that can end
-// them, and requests come late and twice.
+// TestStreamsInRandomHistories: a task opens, writes and ends streams while its process, its
+// session and its step meet all that can end them, and requests come late and twice.
 func TestStreamsInRandomHistories(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {

@@ -204,7 +204,8 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 	}
 }
 
-// A writer that suspends itself after its result goes on with the same streams. Its callers keep the value that they have.
+// A writer that suspends itself after its result goes on with the same streams. Its callers keep
+// the value that they have.
 func TestSuspensionAfterTheResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -237,7 +238,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 	r.wantStream(id, "0 1 2 cancelled")
 }
 
-// What is called again every minute may open streams for ever.
+// What is called again every minute may open streams forever.
 func TestTheNumberOfStreamsIsThatOfAnAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -258,7 +259,7 @@ func TestTheNumberOfStreamsIsThatOfAnAttempt(t *testing.T) {
 	}
 }
 
-// Readers would wait for ever for what another attempt hands over.
+// Readers would wait forever for what another attempt hands over.
 func TestWhatHasAStreamIsNotCalledAgainAfterALoss(t *testing.T) {
 	t.Parallel()
 	one := 1
@@ -313,7 +314,8 @@ func TestStreamsSpoiledAfterASuspension(t *testing.T) {
 	}
 }
 
-// A durable workflow that is lost finds the task whose stream it has given away, instead of calling it again.
+// A durable workflow that is lost finds the task whose stream it has given away, instead of calling
+// it again.
 func TestADurableWorkflowKeepsStreams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -367,7 +369,8 @@ func TestChunksAreMerged(t *testing.T) {
 	r.ok(&MergeChunks{Stream: "R9:1_0", Next: 4, BlobKey: "ab"})
 }
 
-// A reader that is suspended goes on when its item is there, or the stream has ended, and not before.
+// A reader that is suspended goes on when its item is there, or the stream has ended, and not
+// before.
 func TestWaitingForAnItem(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

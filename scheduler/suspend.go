@@ -2,28 +2,31 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// maxHandles bounds what a suspended execution may wait for.
+// maxHandles is the maximum number of handles that a suspended execution may wait for.
 const maxHandles = 1000
 
-// maxAnew is how many attempts in a row may make a call anew, and be suspended while they wait for it. The next one fails, as it would go on for ever.
-const maxAnew = 20
+// maxRepeatedCalls is the number of consecutive attempts that may repeat a call and be suspended
+// while waiting for it. The next attempt fails, because the cycle would continue forever.
+const maxRepeatedCalls = 20
 
-// Suspend ends a running execution without an outcome: its process is to be killed, and another attempt of its step is
-// queued.
+// Suspend ends a running execution without an outcome. Its process is killed, and another attempt
+// of its step is queued.
 type Suspend struct {
 	// Session is the fencing token of the agent that runs Execution.
 	Session, Execution string
-	// Delay of the next attempt, milliseconds; 0 = none.
+	// Delay is the delay of the next attempt, in milliseconds, or 0 for none.
 	Delay int64
-	// ExecuteAfter is the time in epoch milliseconds before which it does not start; 0 = at once.
+	// ExecuteAfter is the earliest start time of the next attempt, in epoch milliseconds, or 0 to
+	// start immediately.
 	ExecuteAfter int64
-	// Handles are what it waits for: the next attempt starts when one of them is final. None = it waits for nothing.
+	// Handles, if not empty, delays the next attempt until one of them is final.
 	Handles []state.Reference
-	// Stream is one that it waits for instead, "" for none: the next attempt starts when Item is there, or the stream has ended.
+	// Stream, if not empty, is awaited instead: the next attempt starts when Item is available or
+	// the stream has ended.
 	Stream string `codec:",omitempty"`
 	Item   int64  `codec:",omitempty"`
-	// Replays makes the next attempt replay this one, as it does after a wait for Handles or Stream.
-	// It is set for sleep() and a drain, but not for suspend().
+	// Replays makes the next attempt replay this one, as it does after a wait for Handles or
+	// Stream. It is set for sleep() and a drain, but not for suspend().
 	Replays bool `codec:",omitempty"`
 }
 
@@ -35,7 +38,7 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if e.Result != nil && err != nil {
-		return Answer{}, nil // a repeat, or too late: the process is to end in any case
+		return Answer{}, nil // a duplicate, or too late; the process ends either way
 	}
 	if err != nil {
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
@@ -49,9 +52,9 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	if target := d.calledInVain(e, waits); target != "" {
+	if target := d.loopingCall(e, waits); target != "" {
 		return Answer{}, refuse(CodeBadRequest, "%d attempts have called %s anew and were suspended before it was over, so this would never end: "+
-			"give the task memo=True, and each attempt finds the call of the one before", maxAnew, target)
+			"give the task memo=True, and each attempt finds the call of the one before", maxRepeatedCalls, target)
 	}
 	waits = append(waits, d.awaitItem(e, r.Stream, r.Item)...)
 	step := d.Step(e.ID().StepID())
@@ -62,19 +65,19 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 		replays(e, next)
 	}
 	if step.Durable {
-		next.DeferKey = "" // as resume has it
+		next.DeferKey = "" // as in resume
 		if !d.progressed(e) {
 			next.Losses = e.Losses
 		}
 	}
-	next.Wait = state.WaitNone // its arguments were waited for by the first
+	next.Wait = state.WaitNone // the first attempt already waited for the arguments
 	for _, w := range waits {
 		w.Execution, next.Wait = next.ID().String(), state.WaitAny
 		d.Put(w)
 	}
-	d.passOn(e, next)
-	if e.Result != nil { // the value with the streams stays
-		d.tell(EventAbort, e.Session, e.ID())
+	d.transferStreams(e, next)
+	if e.Result != nil { // keep the value that refers to the streams
+		d.emit(EventAbort, e.Session, e.ID())
 		d.queue(next, delay)
 		return Answer{}, nil
 	}
@@ -82,9 +85,10 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// calledInVain is the target of a call for which an execution waits as the attempts before it did, each for a call of its own; "" if there is none.
-func (d *decision) calledInVain(e *state.Execution, waits []*state.Wait) string {
-	if e.Attempt <= maxAnew {
+// loopingCall returns the target of a call that e waits for if the previous attempts each made and
+// waited for the same call, or "" if there is none.
+func (d *decision) loopingCall(e *state.Execution, waits []*state.Wait) string {
+	if e.Attempt <= maxRepeatedCalls {
 		return ""
 	}
 	for _, w := range waits {
@@ -98,20 +102,21 @@ func (d *decision) calledInVain(e *state.Execution, waits []*state.Wait) string 
 		}
 		times := 0
 		for before := range d.AttemptsBefore(e.ID()) {
-			if times == maxAnew || !d.leftBehind(before, call) {
+			if times == maxRepeatedCalls || !d.suspendedDuring(before, call) {
 				break
 			}
 			times++
 		}
-		if times == maxAnew {
+		if times == maxRepeatedCalls {
 			return call.Module + "/" + call.Target
 		}
 	}
 	return ""
 }
 
-// leftBehind tells whether an attempt was suspended while an equal call of its own went on.
-func (d *decision) leftBehind(e *state.Execution, call *state.Step) bool {
+// suspendedDuring reports whether an attempt was suspended while one of its own calls, equal to
+// call, was still in progress.
+func (d *decision) suspendedDuring(e *state.Execution, call *state.Step) bool {
 	if e.Result == nil || e.Result.Type != state.ResultSuspended {
 		return false
 	}
@@ -126,13 +131,13 @@ func (d *decision) leftBehind(e *state.Execution, call *state.Step) bool {
 	return false
 }
 
-// awaitAny gives the waits for handles of an execution, none when one of them is final already, and records all as its
-// dependencies.
+// awaitAny returns the waits for an execution's handles, or none if one of them is already final.
+// It records all handles as dependencies.
 func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (waits []*state.Wait, err error) {
 	if len(handles) > maxHandles {
 		return nil, refuse(CodeBadRequest, "a wait that suspends is for %d handles: give at most %d at once", len(handles), maxHandles)
 	}
-	one := false
+	anyFinal := false
 	for _, h := range handles {
 		known := false
 		switch h.Kind {
@@ -150,10 +155,10 @@ func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 			d.Put(&state.Dependency{Execution: e.ID().String(), On: h.ID})
 		}
 		_, over := final(&d.View, e.Workspace, h)
-		one = one || over
+		anyFinal = anyFinal || over
 		waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
 	}
-	if one {
+	if anyFinal {
 		return nil, nil
 	}
 	return waits, nil

@@ -63,7 +63,7 @@ func TestSuspensionsInVainEnd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			execution := r.running()
-			for attempt := range maxAnew {
+			for attempt := range maxRepeatedCalls {
 				request := call("S1", execution, 1)
 				c.change(attempt, request)
 				child := r.ok(request).ExecutionID
@@ -79,7 +79,7 @@ func TestSuspensionsInVainEnd(t *testing.T) {
 				execution = next(execution, 1)
 			}
 			request := call("S1", execution, 1)
-			c.change(maxAnew, request)
+			c.change(maxRepeatedCalls, request)
 			last := suspend("S1", execution, r.ok(request).ExecutionID)
 			if c.ends {
 				r.refused(CodeBadRequest, last)
@@ -350,8 +350,8 @@ func waitsLeft(r *rig) (left []string) {
 	return left
 }
 
-// What times out takes along what it called before it was suspended, or lost and resumed; what an attempt called that failed is
-// left alone.
+// What times out takes along what it called before it was suspended, or lost and resumed; what an
+// attempt called that failed is left alone.
 func TestATimeoutReachesWhatWasCalledBeforeASuspension(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

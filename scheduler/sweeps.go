@@ -6,13 +6,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// sweep works off the marked bulk changes, at most maxSweep rows in a batch. It goes in small transactions, so that no
-// size of rows makes a sweep that fits no entry, and a sweep that meets a bug does not hold up the others.
+// sweep processes pending bulk changes, at most maxSweep rows per batch. It uses small
+// transactions, so that large rows cannot make a sweep exceed a log entry, and a sweep that hits a
+// bug does not block the others.
 func (b *batch) sweep() {
 	left, seen := b.Sizes.Sweep, map[string]bool{}
 	defer func() {
 		for s := range b.scratch.View().Sweeps() {
-			b.out.More = b.out.More || !seen[s.ID] // begun by another sweep
+			b.out.More = b.out.More || !seen[s.ID] // started by another sweep
 		}
 	}()
 	for s := range b.scratch.View().Sweeps() {
@@ -32,7 +33,7 @@ func (b *batch) sweep() {
 				return nil
 			})
 			var large *state.TooLarge
-			if errors.As(err, &large) && chunk > 1 { // what waits may become runs, which carry their arguments
+			if errors.As(err, &large) && chunk > 1 { // waiters may become runs, which carry their arguments
 				chunk /= 2
 				continue
 			}
@@ -45,12 +46,13 @@ func (b *batch) sweep() {
 			}
 			left -= used
 		}
-		// Those of sessions that it left behind come next.
+		// The session sweeps that it created come next.
 		b.out.More = b.out.More || s.Kind == state.SweepWorkspace
 	}
 }
 
-// sweepSome does at most limit rows of a sweep. It tells what it used of the limit and whether the sweep is done.
+// sweepSome processes at most limit rows of a sweep. It returns how much of the limit it used and
+// whether the sweep is done.
 func (d *decision) sweepSome(id string, limit int) (used int, done bool) {
 	s := d.Sweep(id)
 	switch s.Kind {
@@ -73,26 +75,27 @@ func (d *decision) sweepSome(id string, limit int) (used int, done bool) {
 	return used, done
 }
 
-// sweepCancel cancels descendants of the subject. Children have higher step numbers than their parents, so one walk
-// upwards through the run meets them all. Looking at rows that need no change costs a little, too.
+// sweepCancel cancels the descendants of the subject. Children have higher step numbers than their
+// parents, so one ascending pass through the run finds them all. Scanning rows that need no change
+// also counts a little towards the limit.
 func (d *decision) sweepCancel(s *state.Sweep, limit int) (used int, done bool) {
-	const looksPerRow = 20
+	const scansPerRow = 20
 	subject, _ := state.ParseExecutionID(s.Subject)
 	all, seen := subjects(nil).with(&d.View, s), map[state.StepID]bool{}
 	workspace := ""
 	if e := d.Execution(subject); e != nil {
 		workspace = e.Workspace
 	}
-	changed, looked, step := 0, 0, 0
+	changed, scanned, step := 0, 0, 0
 	for e := range d.RunExecutions(subject.Run, s.NextStep) {
-		// A pause comes between steps only: it is a step at which the next walk begins.
-		if used = changed + looked/looksPerRow; used >= limit && e.Step != step {
+		// Pause only between steps, because the next pass starts at a step.
+		if used = changed + scanned/scansPerRow; used >= limit && e.Step != step {
 			rest := *s
 			rest.NextStep = e.Step
 			d.Put(&rest)
 			return used, false
 		}
-		looked, step = looked+1, e.Step
+		scanned, step = scanned+1, e.Step
 		root := d.spawned(e)
 		if e.Result != nil && root == nil && !d.streaming(e) || e.Workspace != workspace || !covered(&d.View, e, all, seen) {
 			continue
@@ -106,10 +109,11 @@ func (d *decision) sweepCancel(s *state.Sweep, limit int) (used int, done bool) 
 			d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: reason})
 		}
 	}
-	return changed + looked/looksPerRow, true
+	return changed + scanned/scansPerRow, true
 }
 
-// sweepSession abandons what a lost session held, then removes its row: an unknown session is as fenced as a lost one.
+// sweepSession abandons the executions of a lost session, then removes its row. An unknown session
+// is fenced just like a lost one.
 func (d *decision) sweepSession(s *state.Sweep, limit int) (used int, done bool) {
 	for e := range d.Leased(s.Subject) {
 		if used == limit {

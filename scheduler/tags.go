@@ -21,7 +21,7 @@ var (
 	tagValue = regexp.MustCompile(`^[A-Za-z0-9_-]{1,30}$`)
 )
 
-// CheckTags says in a sentence what is wrong with tags.
+// CheckTags returns an error if tags are invalid.
 func CheckTags(t state.Tags) error {
 	if len(t) > maxTagNames {
 		return fmt.Errorf("%d tags are more than the %d that are possible", len(t), maxTagNames)
@@ -42,7 +42,7 @@ func CheckTags(t state.Tags) error {
 	return nil
 }
 
-// ParseTags reads tags of the form name:value, or name for name:true, as people write them.
+// ParseTags parses user input of the form name:value, or name as shorthand for name:true.
 func ParseTags(items []string) (state.Tags, error) {
 	tags := state.Tags{}
 	for _, item := range items {
@@ -60,19 +60,21 @@ func ParseTags(items []string) (state.Tags, error) {
 	return tags, CheckTags(tags)
 }
 
-// NodeTag is the value of the tag node that every node and worker provides: its name, with dashes for what a tag cannot have. Several may have the same
-// name, so the id of a node is a value of its tag as well.
+// NodeTag returns the value of the node tag that every node and worker provides: its name, with
+// dashes replacing characters that are invalid in a tag. Names are not unique, so a node's ID is
+// also a value of its tag.
 func NodeTag(name string) string {
 	value := notInTags.ReplaceAllString(name, "-")
 	return value[:min(len(value), 30)]
 }
 
-// NodesByID tells whether every node takes the id of a node as a value of its tag, so that any of them may lead.
-func NodesByID(v *state.View) bool { return len(behind(v, nodesByID.Schema)) == 0 }
+// NodesByID reports whether every node accepts a node ID as a value of the node tag, so that any of
+// them may be the leader.
+func NodesByID(v *state.View) bool { return len(outdatedNodes(v, nodesByID.Schema)) == 0 }
 
 var notInTags = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
-// withNode adds the tag of the node to those that a session provides.
+// withNode adds the node tag to the tags that a session provides.
 func withNode(provides state.Tags, name string) state.Tags {
 	if _, given := provides["node"]; given || name == "" {
 		return provides
@@ -82,9 +84,9 @@ func withNode(provides state.Tags, name string) state.Tags {
 	return all
 }
 
-// effective gives the tags that a step's executions need: the step's replace the run's name by name, and a name without
-// values asks for nothing.
-func effective(run *state.Run, s *state.Step) state.Tags {
+// effectiveTags returns the tags that a step's executions require. The step's tags override the
+// run's by name, and a name without values requires nothing.
+func effectiveTags(run *state.Run, s *state.Step) state.Tags {
 	if len(run.Requires)+len(s.Requires) == 0 {
 		return nil
 	}

@@ -175,8 +175,8 @@ func TestParseTags(t *testing.T) {
 	}
 }
 
-// Work is proportional to what is placed: many executions that require the same, and many that each require something
-// that no agent has, cost no more than one of them.
+// Work is proportional to what is placed: many executions that require the same, and many that each
+// require something that no agent has, cost no more than one of them.
 func TestPlacementDoesNotReadWhatNobodyCanRun(t *testing.T) { // not parallel: it counts allocations
 	step := func(backlog int) float64 {
 		r := newRig(t)
@@ -297,8 +297,8 @@ func (r *rig) restarted(id string) {
 	r.ready(id+"b", answer.WorkspaceID)
 }
 
-// What was made on a lost node is made again where the run goes on, because the files are gone. After a suspension it is found, and so is what may not be
-// called again.
+// What was made on a lost node is made again where the run goes on, because the files are gone.
+// After a suspension it is found, and so is what may not be called again.
 func TestSameNodeOfADurableRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -2,8 +2,8 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// fallDue queues the executions whose time has come.
-func (b *batch) fallDue() {
+// fireTimers queues the executions that have become due.
+func (b *batch) fireTimers() {
 	for range maxDue {
 		next := b.scratch.View().NextDue()
 		if next == nil || next.ExecuteAfter > b.Now {
@@ -13,7 +13,7 @@ func (b *batch) fallDue() {
 			e := *next
 			e.Due = true
 			if d.begins(&e) {
-				d.renew(&e) // not that of the day on which it was planned (RULES.md 9)
+				d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
 			}
 			d.Put(&e)
 			d.nowDue(e.ID())
@@ -26,7 +26,8 @@ func (b *batch) fallDue() {
 	b.out.More = true
 }
 
-// begins tells whether an execution is the first of a run that nothing called, or of a round of a recurrent target.
+// begins reports whether an execution is the first of a run that has no caller, or the first of a
+// recurrence.
 func (d *decision) begins(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return e.Step == 1 && d.Run(e.Run).Parent == ""
@@ -34,13 +35,14 @@ func (d *decision) begins(e *state.Execution) bool {
 	return e.Lap == e.Attempt
 }
 
-// forget drops remembered requests that have expired, a few at a time, because nothing waits for it.
-func (b *batch) forget() {
-	const few = 50
+// expireRequests deletes expired deduplication records, a few at a time because nothing waits for
+// it.
+func (b *batch) expireRequests() {
+	const maxPerBatch = 50
 	_ = b.try(func(d *decision) error {
 		n := 0
 		for r := range d.ExpiredRequests() {
-			if r.ExpiresAt > d.now || n == few {
+			if r.ExpiresAt > d.now || n == maxPerBatch {
 				break
 			}
 			d.Delete(r)

@@ -66,7 +66,8 @@ func TestACancelledTimerNeverFires(t *testing.T) {
 	}
 }
 
-// play moves a clock for so long, compares it with the voters' clocks every 5 seconds, and returns log time after it.
+// play moves a clock for so long, compares it with the voters' clocks every 5 seconds, and returns
+// log time after it.
 func play(c *Clock, wall *time.Time, d time.Duration) int64 {
 	now := c.Advance(0)
 	for range d / (5 * time.Second) {

@@ -9,24 +9,26 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// CreateToken gives a person or a program access. The hash is that of a fresh random text, so a repeat is recognised by it.
+// CreateToken creates an access token for a user or a program. Hash is the hash of a fresh random
+// string, so it identifies duplicate requests.
 type CreateToken struct {
 	Name, Hash, Role string
-	// Project and Workspaces as in Principal.
+	// Project and Workspaces are as in Principal.
 	Project    string
 	Workspaces []string
-	// ExpiresAt is a time in milliseconds, 0 for never.
+	// ExpiresAt is the expiry time in milliseconds, or 0 for never.
 	ExpiresAt int64
 	// First refuses the request if there has ever been a token.
 	First bool
-	// Issuer and User are set for a person that has logged in with an issuer (state.Token). No client can ask for that.
+	// Issuer and User are set for a user who logged in through an issuer (see state.Token). Clients
+	// cannot set them.
 	Issuer string `codec:",omitempty"`
 	User   string `codec:",omitempty"`
 }
 
 var tokenName = regexp.MustCompile(`^[^\x00-\x1f\x7f]{0,100}$`)
 
-// maxPatterns is how many patterns a token may have.
+// maxPatterns is the maximum number of patterns in a token.
 const maxPatterns = 50
 
 func (r *CreateToken) decide(d *decision) (Answer, error) {
@@ -41,7 +43,7 @@ func (r *CreateToken) decide(d *decision) (Answer, error) {
 			return Answer{}, refuse(CodeForbidden, "the mesh has tokens already")
 		}
 	}
-	if err := d.mayGive(r); err != nil {
+	if err := d.checkEscalation(r); err != nil {
 		return Answer{}, err
 	}
 	if err := d.allowRole(r.Role); err != nil {
@@ -51,7 +53,7 @@ func (r *CreateToken) decide(d *decision) (Answer, error) {
 		if d.Issuer(r.Issuer) == nil {
 			return Answer{}, refuse(CodeUnauthorized, "the mesh does not accept logins of this issuer any more")
 		}
-		d.forgetLogins(func(t *state.Token) bool { return !t.Valid(d.now) })
+		d.deleteLogins(func(t *state.Token) bool { return !t.Valid(d.now) })
 	}
 	t := &state.Token{ID: d.newID("T", 6, func(id string) bool { return d.Token(id) != nil }), Name: r.Name, Hash: r.Hash, Role: r.Role,
 		Project: r.Project, Workspaces: r.Workspaces, CreatedAt: d.now, CreatedBy: d.creator(), ExpiresAt: r.ExpiresAt, Issuer: r.Issuer, User: r.User}
@@ -60,7 +62,7 @@ func (r *CreateToken) decide(d *decision) (Answer, error) {
 }
 
 func (r *CreateToken) check(now int64) error {
-	wrong := func(field, format string, args ...any) error {
+	invalid := func(field, format string, args ...any) error {
 		e := refuse(CodeBadRequest, format, args...)
 		e.Details = map[string]string{field: "invalid"}
 		return e
@@ -68,28 +70,29 @@ func (r *CreateToken) check(now int64) error {
 	raw, err := hex.DecodeString(r.Hash)
 	switch {
 	case err != nil || len(raw) != 32 || strings.ToLower(r.Hash) != r.Hash:
-		return wrong("hash", "a token is given by its SHA-256 in hex")
+		return invalid("hash", "a token is given by its SHA-256 in hex")
 	case !tokenName.MatchString(r.Name):
-		return wrong("name", "a token's name has at most 100 characters and no control characters")
+		return invalid("name", "a token's name has at most 100 characters and no control characters")
 	case allowed(r.Role) == nil:
-		return wrong("role", noRole, r.Role)
+		return invalid("role", noRole, r.Role)
 	case Principal{Role: r.Role}.IsLink() && r.ExpiresAt == 0:
-		return wrong("expiresAt", "a link needs an end")
+		return invalid("expiresAt", "a link needs an end")
 	case len(r.Workspaces) == 0 || len(r.Workspaces) > maxPatterns:
-		return wrong("workspaces", "a token is for 1 to %d patterns of workspaces", maxPatterns)
+		return invalid("workspaces", "a token is for 1 to %d patterns of workspaces", maxPatterns)
 	case r.ExpiresAt != 0 && r.ExpiresAt <= now:
-		return wrong("expiresAt", "the token would have expired already")
+		return invalid("expiresAt", "the token would have expired already")
 	}
 	for _, p := range r.Workspaces {
 		if !validPattern(p) {
-			return wrong("workspaces", "%q is no pattern of workspaces: write NAME for one, PREFIX/* for those below a prefix, * for all", p)
+			return invalid("workspaces", "%q is no pattern of workspaces: write NAME for one, PREFIX/* for those below a prefix, * for all", p)
 		}
 	}
 	return nil
 }
 
-// mayGive refuses a token that could do more, or longer, than the one that asks for it.
-func (d *decision) mayGive(r *CreateToken) error {
+// checkEscalation refuses a token that would have more permissions or a longer lifetime than the
+// token that requests it.
+func (d *decision) checkEscalation(r *CreateToken) error {
 	by := d.by
 	if by == nil {
 		return nil
@@ -104,7 +107,7 @@ func (d *decision) mayGive(r *CreateToken) error {
 			return by.Outside(p)
 		}
 	}
-	if t := d.Token(by.Token); t != nil && t.Issuer == "" && t.ExpiresAt != 0 && // a login ends so that the issuer is asked again
+	if t := d.Token(by.Token); t != nil && t.Issuer == "" && t.ExpiresAt != 0 && // a login expires so that the issuer is consulted again
 		(r.ExpiresAt == 0 || r.ExpiresAt > t.ExpiresAt) {
 		e := refuse(CodeForbidden, "%s will expire, and a token that it creates cannot last longer", by)
 		e.Hint = "give the new token an earlier end, or create it with a token that lasts longer"
@@ -113,7 +116,7 @@ func (d *decision) mayGive(r *CreateToken) error {
 	return nil
 }
 
-// RevokeToken ends the access that a token gives. A repeat is harmless.
+// RevokeToken revokes a token. It is idempotent.
 type RevokeToken struct {
 	Token string
 }

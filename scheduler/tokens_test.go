@@ -49,7 +49,8 @@ func (r *rig) asked(by *Principal, q Request) Request {
 	return &Asked{*by, q}
 }
 
-// TestNobodyGivesMoreThanHeHas: a token's creator passes on at most its own role, workspaces, project and time.
+// TestNobodyGivesMoreThanHeHas: a token's creator passes on at most its own role, workspaces,
+// project and time.
 func TestNobodyGivesMoreThanHeHas(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -113,7 +114,8 @@ func TestCreateToken(t *testing.T) {
 	}
 }
 
-// TestRevokedTokenDecidesNothing: whatever node took the request, and whatever that node knew of the token.
+// TestRevokedTokenDecidesNothing: whatever node took the request, and whatever that node knew of
+// the token.
 func TestRevokedTokenDecidesNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -7,11 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// noCircles refuses modules with workflows that would start each other for ever.
-func (d *decision) noCircles(workspace string, modules []ModuleManifest) error {
+// checkTriggerCycles refuses modules with workflows that would start each other forever.
+func (d *decision) checkTriggerCycles(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
 		for t := range d.DeclaredTriggers(workspace, m.Module) {
-			if why := Circle(&d.View, t); why != "" {
+			if why := TriggerCycle(&d.View, t); why != "" {
 				return refuse(CodeBadRequest, "%s", why)
 			}
 		}
@@ -19,23 +19,25 @@ func (d *decision) noCircles(workspace string, modules []ModuleManifest) error {
 	return nil
 }
 
-// outdate makes the looks void that are under way.
-func outdate(t *state.Trigger) {
+// invalidatePolls invalidates the polls of t that are in progress.
+func invalidatePolls(t *state.Trigger) {
 	t.Version++
-	t.Untidy = t.Untidy || t.Staging != ""
+	t.HasOrphans = t.HasOrphans || t.Staging != ""
 	t.Staging, t.Staged = "", 0
 }
 
-// Circle says in a sentence that a trigger follows its own runs through others, "" if it does not. Such a trigger starts nothing.
-func Circle(v *state.View, t *state.Trigger) string {
-	if path := circle(v, t, []string{t.Name()}, map[string]bool{}); path != nil {
+// TriggerCycle returns a message if a trigger follows its own runs through other triggers, or "" if
+// it does not. Such a trigger starts no runs.
+func TriggerCycle(v *state.View, t *state.Trigger) string {
+	if path := findTriggerCycle(v, t, []string{t.Name()}, map[string]bool{}); path != nil {
 		return "these workflows would start each other for ever: " + strings.Join(path, " after ")
 	}
 	return ""
 }
 
-// circle goes on from a path of workflows that follow each other until it is back at the first one; nil if it never is.
-func circle(v *state.View, t *state.Trigger, path []string, seen map[string]bool) []string {
+// findTriggerCycle extends a path of workflows that follow each other until it returns to the first
+// one. It returns nil if there is no cycle.
+func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[string]bool) []string {
 	if t == nil || t.Removed || t.Source.Kind != state.SourceFinished || seen[t.Name()] {
 		return nil
 	}
@@ -45,21 +47,21 @@ func circle(v *state.View, t *state.Trigger, path []string, seen map[string]bool
 		if before == path[0] {
 			return longer
 		}
-		if found := circle(v, v.Trigger(t.Workspace, before), longer, seen); found != nil {
+		if found := findTriggerCycle(v, v.Trigger(t.Workspace, before), longer, seen); found != nil {
 			return found
 		}
 	}
 	return nil
 }
 
-// NoTrigger refuses the name of a trigger that does not exist.
+// NoTrigger returns the error for a trigger that does not exist.
 func NoTrigger(name string) *Error {
 	return &Error{Code: CodeNotFound, Message: "there is no trigger " + name, Hint: "'coflux triggers' shows those that exist"}
 }
 
-// onTrigger changes a copy of a trigger, once for each request id.
+// onTrigger applies a change to a copy of a trigger, once per request ID.
 func (d *decision) onTrigger(requestID, workspace, name string, change func(*state.Trigger) error) (Answer, error) {
-	return d.change(requestID, workspace, func(*state.Workspace) error {
+	return d.changeWorkspace(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {
 			return NoTrigger(name)
@@ -75,9 +77,11 @@ func (d *decision) onTrigger(requestID, workspace, name string, change func(*sta
 	})
 }
 
-// PauseTrigger pauses a trigger or resumes it. A paused one neither looks nor starts runs for what it has found before.
+// PauseTrigger pauses or resumes a trigger. A paused trigger neither polls nor starts runs for
+// events found earlier.
 type PauseTrigger struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing, however late it comes. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect, however
+	// late it arrives.
 	RequestID, Workspace, Name string
 	Resume                     bool
 }
@@ -92,7 +96,7 @@ func (r *PauseTrigger) decide(d *decision) (Answer, error) {
 				return err
 			}
 		}
-		t.Paused, t.PausedBy, t.Reason, t.Trouble = !r.Resume, "", "", ""
+		t.Paused, t.PausedBy, t.Reason, t.LastError = !r.Resume, "", "", ""
 		if t.Paused {
 			t.PausedBy = d.author()
 		}
@@ -100,37 +104,40 @@ func (r *PauseTrigger) decide(d *decision) (Answer, error) {
 	})
 }
 
-// ForgetTrigger empties the memory of a trigger, and drops what it has found and not started yet. Everything is new to its next look.
+// ForgetTrigger clears the state of a trigger and drops its pending events. Its next poll treats
+// everything as new.
 type ForgetTrigger struct {
 	RequestID, Workspace, Name string // as in PauseTrigger
 }
 
 func (r *ForgetTrigger) decide(d *decision) (Answer, error) {
 	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
-		outdate(t)
-		t.Untidy = t.Untidy || t.Waiting > 0
-		t.Memory, t.Waiting, t.Look = nil, 0, state.Forgotten
+		invalidatePolls(t)
+		t.HasOrphans = t.HasOrphans || t.Waiting > 0
+		t.State, t.Waiting, t.LastPoll = nil, 0, state.Forgotten
 		return nil
 	})
 }
 
-// NoteTrouble says why the looks of a trigger fail, or with "" that they succeed again. The leader makes this request itself.
-type NoteTrouble struct {
+// NotePollError records why the polls of a trigger fail or, with an empty string, that they succeed
+// again. The leader issues this request itself.
+type NotePollError struct {
 	Workspace, Name, Trouble string
 }
 
-func (r *NoteTrouble) decide(d *decision) (Answer, error) {
+func (r *NotePollError) decide(d *decision) (Answer, error) {
 	return d.onTrigger("", r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Active() {
-			t.Trouble = line(r.Trouble)
+			t.LastError = truncateLine(r.Trouble)
 		}
 		return nil
 	})
 }
 
-// Lookers gives the sessions that may look for a trigger: their own code declares the same source, and they have its tags. Without any, why says the reason.
-// It is only a pause (waits) if they are drained or stop.
-func Lookers(v *state.View, t *state.Trigger) (able []*state.Session, why string, waits bool) {
+// PollCandidates returns the sessions that may poll a trigger: those whose own code declares the
+// same source and that have its tags. If there are none, why is the reason, and waits reports that
+// this is only temporary because the sessions are drained or stopping.
+func PollCandidates(v *state.View, t *state.Trigger) (able []*state.Session, why string, waits bool) {
 	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeFor(t.Workspace, t.Module)}
 	class.Requires = state.Tags(t.Source.Requires).Text()
 	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
@@ -153,7 +160,7 @@ func Lookers(v *state.View, t *state.Trigger) (able []*state.Session, why string
 	case len(able) > 0:
 		return able, "", false
 	case len(leaves) > 0:
-		return nil, "the only nodes that can poll " + leaving(leaves), true
+		return nil, "the only nodes that can poll " + drainingReason(leaves), true
 	}
 	if why = NoSession(v, class); why == "" {
 		why = "the nodes that could poll have other code of the module " + t.Module + " than the newest, or an older version of coflux-node"
@@ -161,15 +168,15 @@ func Lookers(v *state.View, t *state.Trigger) (able []*state.Session, why string
 	return nil, why, false
 }
 
-// troubledTriggers finds the triggers that cannot poll, or whose runs cannot be started.
-func (w *watcher) troubledTriggers(_ int64, found map[string]AlertEvent) {
+// failingTriggers finds the triggers that cannot poll, or whose runs cannot be started.
+func (w *alertEvaluator) failingTriggers(_ int64, found map[string]AlertEvent) {
 	for t := range w.AllTriggers() {
-		text := "trigger " + t.Name() + " cannot poll: " + t.Trouble
+		text := "trigger " + t.Name() + " cannot poll: " + t.LastError
 		if t.Reason != "" {
 			text = "trigger " + t.Name() + " is paused: " + t.Reason
 		}
-		if t.Trouble+t.Reason != "" && !t.Removed && !w.archived(t.Workspace) && w.covers(t.Workspace, t.Module, t.Target) {
-			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.now, Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: line(text)}
+		if t.LastError+t.Reason != "" && !t.Removed && !w.archived(t.Workspace) && w.covers(t.Workspace, t.Module, t.Target) {
+			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.now, Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: truncateLine(text)}
 		}
 	}
 }

@@ -14,20 +14,21 @@ import (
 // triggers to the old ones.
 const CodeTriggerRenamed = "trigger_renamed"
 
-// maxMoved is how many arrivals can move to a renamed trigger, because they do so in one transaction.
+// maxMoved is the maximum number of events that can move to a renamed trigger, because they move in
+// one transaction.
 const maxMoved = 200
 
-// registration says who registers modules, and how.
+// registration describes who registers modules, and how.
 type registration struct {
-	// node is the id of the node or worker, "" for a user.
+	// node is the ID of the node or worker, or "" for a user.
 	node string
 	// paused makes new schedules and triggers begin paused.
 	paused bool
-	// confirmRenames and carryOver are those of Deploy.
+	// confirmRenames and carryOver are as in Deploy.
 	confirmRenames, carryOver bool
 }
 
-// redeclaration has the trigger rows that a registration changes. Nothing is written before all of
+// redeclaration holds the trigger rows that a registration changes. Nothing is written until all of
 // them are known, so that the view shows the triggers as they were (RULES.md 11).
 type redeclaration struct {
 	*decision
@@ -35,12 +36,12 @@ type redeclaration struct {
 	workspace string
 	modules   map[string]bool
 	rows      map[string]*state.Trigger // by name
-	// from has the trigger whose state a row takes over, by the name of the row.
+	// from maps the name of a row to the trigger whose state it takes over.
 	from map[string]*state.Trigger
 }
 
-// declareTriggers adds, changes and removes triggers, so that modules have those that their code
-// declares. A trigger keeps its state whatever changes, so that new code starts nothing twice.
+// declareTriggers adds, updates and removes triggers to match those that the modules' code
+// declares. A trigger keeps its state across any change, so that new code starts nothing twice.
 func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, how registration) error {
 	r := &redeclaration{decision: d, registration: how, workspace: workspace,
 		modules: map[string]bool{}, rows: map[string]*state.Trigger{}, from: map[string]*state.Trigger{}}
@@ -70,14 +71,14 @@ func (r *redeclaration) compare(m ModuleManifest) {
 			}
 			*t = *old
 		}
-		t.Source, t.Removed, t.Trouble = *w.Trigger, false, ""
-		outdate(t)
+		t.Source, t.Removed, t.LastError = *w.Trigger, false, ""
+		invalidatePolls(t)
 		r.rows[t.Name()] = t
 	}
 	for old := range r.DeclaredTriggers(r.workspace, m.Module) {
 		if !old.Removed && !declared[old.Target] {
 			t := *old
-			t.Removed, t.Trouble = true, ""
+			t.Removed, t.LastError = true, ""
 			r.rows[t.Name()] = &t
 		}
 	}
@@ -126,7 +127,7 @@ func (r *redeclaration) followNames() error {
 	return nil
 }
 
-// holder returns the trigger that has the current state for a name=, nil if none has.
+// holder returns the trigger that holds the current state for a name=, or nil.
 func (d *decision) holder(workspace, name string) *state.Trigger {
 	for t := range d.Triggers(workspace) {
 		if t.Source.Name == name && t.Successor == "" {
@@ -136,7 +137,8 @@ func (d *decision) holder(workspace, name string) *state.Trigger {
 	return nil
 }
 
-// lastSuccessor returns the trigger that has the state of t now, nil if t has handed it to none.
+// lastSuccessor returns the trigger that now holds the state of t, or nil if it was never
+// transferred.
 func (d *decision) lastSuccessor(t *state.Trigger) (last *state.Trigger) {
 	for seen := map[string]bool{t.Name(): true}; t.Successor != "" && !seen[t.Successor]; last = t {
 		seen[t.Successor] = true
@@ -147,7 +149,7 @@ func (d *decision) lastSuccessor(t *state.Trigger) (last *state.Trigger) {
 	return last
 }
 
-// guessRenames finds the added triggers that look like others under a new name.
+// guessRenames finds the added triggers that appear to be existing ones under a new name.
 func (r *redeclaration) guessRenames() error {
 	added := slices.DeleteFunc(r.declared(), func(t *state.Trigger) bool {
 		old := r.Trigger(r.workspace, t.Name())
@@ -158,19 +160,21 @@ func (r *redeclaration) guessRenames() error {
 	}
 	taken := slices.Collect(maps.Values(r.from))
 	others := slices.DeleteFunc(slices.Collect(r.Triggers(r.workspace)), func(t *state.Trigger) bool {
-		stateless := len(t.Memory) == 0 && !t.Paused && t.Waiting == 0
+		stateless := len(t.State) == 0 && !t.Paused && t.Waiting == 0
 		return stateless || t.Successor != "" || slices.Contains(taken, t)
 	})
 	// Triggers that are removed now come first, and then those that have run most recently.
 	slices.SortStableFunc(others, func(a, b *state.Trigger) int { return cmp.Compare(latestRun(b), latestRun(a)) })
 	guesses := map[string]string{}
 	for _, current := range []bool{true, false} {
-		for least := sameEverything; least > unlike; least-- {
+		for minLikeness := sameEverything; minLikeness > unlike; minLikeness-- {
 			for _, t := range added {
 				if guesses[t.Name()] != "" {
 					continue
 				}
-				i := slices.IndexFunc(others, func(other *state.Trigger) bool { return other.Removed != current && r.likeness(t, other) >= least })
+				i := slices.IndexFunc(others, func(other *state.Trigger) bool {
+					return other.Removed != current && r.likeness(t, other) >= minLikeness
+				})
 				if i < 0 {
 					continue
 				}
@@ -201,7 +205,7 @@ func latestRun(t *state.Trigger) int64 {
 	return t.Past[len(t.Past)-1].At
 }
 
-// How much an added trigger looks like another one.
+// Degrees of similarity between an added trigger and an existing one.
 const (
 	unlike = iota
 	sameKind
@@ -286,20 +290,20 @@ func (r *redeclaration) write() error {
 type handover struct {
 	from *state.Trigger
 	to   string
-	// arrivals are those of from, and stale those that to had before.
-	arrivals, stale []*state.Arrival
+	// events are the trigger events of from, and stale are those that to had before.
+	events, stale []*state.TriggerEvent
 }
 
 func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 	h := handover{from: from, to: to.Name()}
-	for t, list := range map[*state.Trigger]*[]*state.Arrival{from: &h.arrivals, to: &h.stale} {
-		for a := range d.Arrivals(t) {
+	for t, list := range map[*state.Trigger]*[]*state.TriggerEvent{from: &h.events, to: &h.stale} {
+		for a := range d.TriggerEvents(t) {
 			if *list = append(*list, a); len(*list) > maxMoved {
 				break
 			}
 		}
 	}
-	if len(h.arrivals)+len(h.stale) > maxMoved {
+	if len(h.events)+len(h.stale) > maxMoved {
 		return h, &Error{Code: CodeBadRequest,
 			Message: fmt.Sprintf("the trigger %s cannot become %s yet: more than %d things that it has found are waiting for their runs", from.Name(), h.to, maxMoved),
 			Hint:    "keep the old name until these runs have started; resume the trigger if it is paused"}
@@ -307,18 +311,19 @@ func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 	return h, nil
 }
 
-// release changes the row that the state leaves. It keeps a copy, so nothing is lost by a mistake.
+// release updates the row that the state leaves. The row keeps a copy, so that a mistake loses
+// nothing.
 func (h handover) release(d *decision, left *state.Trigger) {
-	for _, a := range h.arrivals {
+	for _, a := range h.events {
 		d.Delete(a)
 	}
 	for _, a := range h.stale {
-		if a := d.Arrival(a); a != nil { // unless another handover has taken it
+		if a := d.TriggerEvent(a); a != nil { // unless another handover has taken it
 			d.Delete(a)
 		}
 	}
-	outdate(left)
-	left.Waiting, left.Untidy = 0, false
+	invalidatePolls(left)
+	left.Waiting, left.HasOrphans = 0, false
 	switch {
 	case left.Removed:
 		left.Successor = h.to
@@ -330,11 +335,11 @@ func (h handover) release(d *decision, left *state.Trigger) {
 
 func (h handover) complete(d *decision, t *state.Trigger) {
 	from := h.from
-	t.Memory, t.Look, t.Waiting, t.Started, t.Past = from.Memory, from.Look, from.Waiting, from.Started, from.Past
+	t.State, t.LastPoll, t.Waiting, t.Started, t.Past = from.State, from.LastPoll, from.Waiting, from.Started, from.Past
 	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
-	t.Successor, t.Resembles, t.Untidy = "", "", false
-	for _, a := range h.arrivals[:from.Waiting] { // the others belong to polls that did not count
+	t.Successor, t.Resembles, t.HasOrphans = "", "", false
+	for _, a := range h.events[:from.Waiting] { // the others belong to polls that did not count
 		moved := *a
 		moved.Trigger = t.Name()
 		d.Put(&moved)
@@ -355,7 +360,7 @@ func (d *decision) takeBack(t *state.Trigger) error {
 	left := *holder
 	h.release(d, &left)
 	d.Put(&left)
-	outdate(t)
+	invalidatePolls(t)
 	h.complete(d, t)
 	return nil
 }

@@ -55,7 +55,7 @@ func (r *renameRig) deploy(q *Deploy) {
 // find commits a poll whose state is its id.
 func (r *renameRig) find(name, id string, things ...string) {
 	r.Helper()
-	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.get(name).Version, Last: true, Memory: []state.Memory{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
+	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.get(name).Version, Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
 	for _, thing := range things {
 		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: thing})
 	}
@@ -70,7 +70,7 @@ func (r *renameRig) wantState(want string) {
 	var got []string
 	for t := range r.store.View().Triggers(r.w) {
 		text := t.Name() + "="
-		for _, m := range t.Memory {
+		for _, m := range t.State {
 			text += string(m.Value.Data)
 		}
 		if t.Paused {
@@ -101,7 +101,7 @@ func TestANameKeepsTheStateOfATrigger(t *testing.T) {
 	r.wantState("m/b=9 n/c=2,paused")
 	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.get("m/a").Version, Last: true})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "n/c", Resume: true})
-	if got := (&triggerRig{r.rig, r.w}).started("n"); got != "x y" || len(slices.Collect(r.store.View().AllArrivals(r.w))) > 0 {
+	if got := (&triggerRig{r.rig, r.w}).started("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
 		t.Errorf("what was waiting has runs for %q", got)
 	}
 

@@ -33,7 +33,7 @@ func (d *decision) beginExpecting(t *state.Trigger) {
 	}
 }
 
-// nextDeadline returns the first deadline that no arrival has met, 0 if there is none.
+// nextDeadline returns the first deadline that no trigger event has met, or 0 if there is none.
 func nextDeadline(table *Timetable, t *state.Trigger) int64 {
 	met := t.ArrivedAt
 	if met > 0 && !t.Late {
@@ -42,8 +42,8 @@ func nextDeadline(table *Timetable, t *state.Trigger) int64 {
 	return table.Next(max(met, t.ExpectingSince))
 }
 
-// arrived records that something has arrived, which meets the next deadline. If today's deadline was
-// missed and the next one is on another day, it is only late.
+// arrived records a trigger event, which meets the next deadline. If today's deadline was missed
+// and the next one is on another day, the event only counts as late.
 func (d *decision) arrived(t *state.Trigger) {
 	if t.Source.Expect == "" {
 		return
@@ -60,9 +60,9 @@ func (d *decision) arrived(t *state.Trigger) {
 	t.ArrivedAt, t.Late = d.now, late
 }
 
-// ExpectedBy returns the deadline by which something has to arrive for a trigger, 0 if there is none.
-// If it has passed, it is the latest one that was missed, and problem says so. problem also says if
-// the calendar gives no deadline.
+// ExpectedBy returns the deadline for a trigger's next event, or 0 if there is none. If the
+// deadline has passed, it returns the latest missed one, and problem describes the miss. problem is
+// also set if the calendar yields no deadline.
 func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, problem string) {
 	if t.Source.Expect == "" {
 		return 0, ""
@@ -89,9 +89,9 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	return deadline, problem
 }
 
-// overdueTriggers finds the triggers for which nothing has arrived in time. Each missed deadline is
-// reported once.
-func (w *watcher) overdueTriggers(_ int64, found map[string]AlertEvent) {
+// overdueTriggers finds the triggers that had no event in time. Each missed deadline is reported
+// once.
+func (w *alertEvaluator) overdueTriggers(_ int64, found map[string]AlertEvent) {
 	for t := range w.AllTriggers() {
 		if t.Source.Expect == "" || t.Removed || t.Successor != "" || w.archived(t.Workspace) || !w.covers(t.Workspace, t.Module, t.Target) {
 			continue
@@ -104,6 +104,6 @@ func (w *watcher) overdueTriggers(_ int64, found map[string]AlertEvent) {
 			problem += "; it is paused"
 		}
 		found["overdue "+t.Workspace+" "+t.Name()+" "+strconv.FormatInt(deadline, 10)] = AlertEvent{Kind: AlertTrigger, At: w.now,
-			Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: line("trigger " + t.Name() + ": " + problem)}
+			Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: truncateLine("trigger " + t.Name() + ": " + problem)}
 	}
 }

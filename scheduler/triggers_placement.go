@@ -6,20 +6,22 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Visibility says whether a node sees the directory of a file trigger.
+// Visibility indicates whether a node sees the directory of a file trigger.
 type Visibility int
 
 const (
-	// VisibilityUnknown means that the leader is about to find out.
+	// VisibilityUnknown means that the leader has yet to determine it.
 	VisibilityUnknown Visibility = iota
 	DirectoryVisible
-	// DirectoryMissing means that the node does not see files that others see: its share is not mounted.
+	// DirectoryMissing means that the node does not see files that others see: its share is not
+	// mounted.
 	DirectoryMissing
 )
 
-// seeing returns the candidates that may run an execution. If a trigger has given its run a file,
-// these are the nodes that see the trigger's directory (../node/DESIGN.md, "Triggers").
-func (p *placer) seeing(among []*candidate, e *state.Execution) []*candidate {
+// filterByVisibility returns the candidates that may run an execution. If a trigger has passed a
+// file to its run, these are the nodes that see the trigger's directory
+// (../node/DESIGN.md, "Triggers").
+func (p *placer) filterByVisibility(among []*candidate, e *state.Execution) []*candidate {
 	if p.soft.Visibility == nil {
 		return among
 	}
@@ -32,7 +34,8 @@ func (p *placer) seeing(among []*candidate, e *state.Execution) []*candidate {
 		return among
 	}
 	visibility := func(c *candidate) Visibility { return p.soft.Visibility(t, c.session.ID) }
-	// A workflow with a path waits for such a node. A later step may need tags that only the others have.
+	// A workflow with a path waits for such a node. A later step may need tags that only the others
+	// have.
 	class := e.Class()
 	required := state.ParseRequires(class.Requires)
 	if first := e.Step == 1 && e.Attempt == 1 && !t.Source.Copy; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {

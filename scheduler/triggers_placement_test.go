@@ -11,7 +11,7 @@ func TestRunsOfATriggerStartInTheOrderFound(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	var things []string
-	for i := range 2 * arrivalChunk {
+	for i := range 2 * triggerEventChunk {
 		things = append(things, fmt.Sprint(i))
 	}
 	r.ok(r.look("L1", 0, true, things...))

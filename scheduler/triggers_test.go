@@ -41,12 +41,12 @@ func (r *triggerRig) look(id string, from int, last bool, things ...string) *Not
 		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: "/drop/" + thing})
 	}
 	if last {
-		q.Memory = []state.Memory{{Name: "state", Value: state.Value{Data: []byte(`"` + id + `"`)}}}
+		q.Memory = []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(`"` + id + `"`)}}}
 	}
 	return q
 }
 
-// started gives the arguments of all runs of a module, sorted.
+// started returns the arguments of all runs of a module, sorted.
 func (r *triggerRig) started(module string) string {
 	var all []string
 	v := r.store.View()
@@ -67,7 +67,7 @@ func (r *triggerRig) want(runs string) {
 	if got := r.started("m"); got != runs {
 		r.Errorf("runs for %q, want %q", got, runs)
 	}
-	if left := slices.Collect(r.store.View().Arrivals(r.trigger())); len(left) > 0 {
+	if left := slices.Collect(r.store.View().TriggerEvents(r.trigger())); len(left) > 0 {
 		r.Errorf("%d arrivals are left", len(left))
 	}
 }
@@ -77,7 +77,7 @@ func TestRunsAndMemoryAreOneEntry(t *testing.T) {
 	r := newTriggerRig(t, drop)
 	look := r.look("L1", 0, true, "a", "b")
 	r.ok(look)
-	if got := r.trigger(); r.started("m") != "a b" || len(got.Memory) != 1 || got.Started != 2 {
+	if got := r.trigger(); r.started("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
 		t.Errorf("after one entry: runs for %q, %+v", r.started("m"), got)
 	}
 	if labels := r.store.View().Run(r.trigger().Past[0].Run).Labels; labels["file"] != "a" || labels["trigger"] != "files" {
@@ -120,14 +120,14 @@ func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
 	}
 	r.refused(CodeOutdated, r.look("L2", 0, true, "early"))
 	r.drain()
-	if started := r.trigger().Started; started != arrivalBurst {
+	if started := r.trigger().Started; started != triggerEventBurst {
 		t.Errorf("%d runs were started, of which none has begun", started)
 	}
 	r.ok(&Cancel{Workspace: r.w, Execution: r.trigger().Past[0].Run + ":1:1"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
 	before := r.trigger()
 	r.drain()
-	if now := r.trigger(); before.Started <= arrivalBurst || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
+	if now := r.trigger(); before.Started <= triggerEventBurst || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
 		t.Fatalf("%d waited at the pause, now %+v", before.Waiting, now)
 	}
 	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.started("m"), want) {
@@ -137,7 +137,7 @@ func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
 	r.ok(&ForgetTrigger{Workspace: r.w, Name: "m/flow"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 	r.want(runs)
-	if r.trigger().Memory != nil {
+	if r.trigger().State != nil {
 		t.Error("it remembers")
 	}
 }
@@ -152,11 +152,12 @@ func TestNewCodeKeepsTheMemory(t *testing.T) {
 	r.refused(CodeNotFound, &PauseTrigger{Workspace: r.w, Name: "m/flow"})
 	r.ok(r.registration("m", "flow", &other))
 	r.refused(CodeOutdated, old)
-	if got := r.trigger(); !got.Active() || len(got.Memory) != 1 {
+	if got := r.trigger(); !got.Active() || len(got.State) != 1 {
 		t.Errorf("%+v", got)
 	}
-	// A client may register any definition, so no node looks for one that its own code does not have.
-	if able, why, _ := Lookers(r.store.View(), r.trigger()); len(able) > 0 || !strings.Contains(why, "other code") {
+	// A client may register any definition, so no node looks for one that its own code does not
+	// have.
+	if able, why, _ := PollCandidates(r.store.View(), r.trigger()); len(able) > 0 || !strings.Contains(why, "other code") {
 		t.Errorf("%d may look: %s", len(able), why)
 	}
 }
@@ -167,7 +168,7 @@ func TestPathsOfOneNodeStayThere(t *testing.T) {
 		source := drop
 		source.Node, source.Requires, source.Copy = "S2", map[string][]string{"node": {"S2"}}, copied
 		r := newTriggerRig(t, source)
-		if able, _, _ := Lookers(r.store.View(), r.trigger()); len(able) != 1 || able[0].ID != "S2" {
+		if able, _, _ := PollCandidates(r.store.View(), r.trigger()); len(able) != 1 || able[0].ID != "S2" {
 			t.Errorf("%d may look", len(able))
 		}
 		r.ok(r.look("L1", 0, true, "a"))
@@ -175,7 +176,7 @@ func TestPathsOfOneNodeStayThere(t *testing.T) {
 			t.Errorf("copied %v: the run requires the node %q", copied, got)
 		}
 		r.ok(&DrainNode{Node: "S2"})
-		if _, why, waits := Lookers(r.store.View(), r.trigger()); !waits {
+		if _, why, waits := PollCandidates(r.store.View(), r.trigger()); !waits {
 			t.Errorf("a drain counts as a failure: %s", why)
 		}
 	}
@@ -231,12 +232,12 @@ func TestATriggerInTroubleIsAnAlert(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	r.ok(&PutAlert{Workspace: r.w, Name: "ops", On: []string{AlertMissed}, To: []byte("to")})
-	r.ok(&NoteTrouble{Workspace: r.w, Name: "m/flow", Trouble: "the folder is gone"})
+	r.ok(&NotePollError{Workspace: r.w, Name: "m/flow", Trouble: "the folder is gone"})
 	for range 2 {
 		r.now += 60_000
-		r.ok(&LookForAlerts{})
+		r.ok(&EvaluateAlerts{})
 	}
-	notices := slices.Collect(r.store.View().Notices())
+	notices := slices.Collect(r.store.View().Notifications())
 	if len(notices) != 1 || !strings.Contains(string(notices[0].Content), "trigger m/flow cannot poll: the folder is gone") {
 		t.Errorf("%d notices", len(notices))
 	}
@@ -248,13 +249,13 @@ func TestLooksThatNeverEndDoNotPileUp(t *testing.T) {
 	for _, id := range []string{"L1", "L2", "L3"} {
 		r.ok(r.look(id, 0, false, "a", "b"))
 	}
-	if n := len(slices.Collect(r.store.View().AllArrivals(r.w))); n != 2 {
+	if n := len(slices.Collect(r.store.View().AllTriggerEvents(r.w))); n != 2 {
 		t.Errorf("%d arrivals", n)
 	}
-	r.ok(r.look("L4", 0, true, slices.Repeat([]string{"a"}, arrivalBurst+1)...)) // some still wait when the workspace is archived
+	r.ok(r.look("L4", 0, true, slices.Repeat([]string{"a"}, triggerEventBurst+1)...)) // some still wait when the workspace is archived
 	r.ok(&ArchiveWorkspace{Workspace: r.w})
 	r.drain()
-	if n := len(slices.Collect(r.store.View().AllArrivals(r.w))); n != 0 || r.trigger() != nil {
+	if n := len(slices.Collect(r.store.View().AllTriggerEvents(r.w))); n != 0 || r.trigger() != nil {
 		t.Errorf("the archived workspace has %d arrivals, and the trigger %v", n, r.trigger())
 	}
 }
@@ -275,7 +276,8 @@ func TestALargeResultDoesNotFailForItsFollowers(t *testing.T) {
 	}
 }
 
-// A node registers its modules one by one, so it is not refused. The circle starts nothing while it lasts.
+// A node registers its modules one by one, so it is not refused. The circle starts nothing while it
+// lasts.
 func TestACircleOfANodeStartsNothing(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
@@ -285,7 +287,7 @@ func TestACircleOfANodeStartsNothing(t *testing.T) {
 	back.Session = "S1"
 	r.ok(back)
 	r.ok(valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"1"`))
-	if why := Circle(r.store.View(), r.trigger()); r.started("a") != "" || !strings.HasSuffix(why, "m/flow after a/next after m/flow") {
+	if why := TriggerCycle(r.store.View(), r.trigger()); r.started("a") != "" || !strings.HasSuffix(why, "m/flow after a/next after m/flow") {
 		t.Errorf("runs for %q, because %q", r.started("a"), why)
 	}
 }

@@ -9,22 +9,23 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TurnBack prepares the tables for a log time that is earlier than the present one (RULES.md 4): nothing in them has happened later than `to`, and what
-// was to begin in a while begins in that while. It is false if one entry has no room for all changes. Then they are committed without a new log
-// time, and the next call goes on.
-func TurnBack(scratch *state.Scratch, now, to int64, random *rand.Rand) (whole bool, err error) {
+// TurnBack prepares the tables for moving log time backwards (RULES.md 4). Afterwards no recorded
+// event is later than `to`, and pending delays keep their remaining duration. It returns false if
+// the changes do not fit in one log entry. They are then committed without a new log time, and the
+// next call continues.
+func TurnBack(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete bool, err error) {
 	try := func(decide func(*decision) error) bool {
 		err = scratch.Try(func(tx *state.Tx) error {
 			return decide(&decision{Tx: tx, now: now, random: random, sizes: Sizes{}.orDefault(), formats: scratch.Formats()})
 		})
 		return err == nil
 	}
-	for _, a := range slices.Collect(scratch.View().Alerts()) { // what has ended is not found by its time afterwards
-		if !try(func(d *decision) error { return d.lookFor(a, nil, true) }) {
+	for _, a := range slices.Collect(scratch.View().Alerts()) { // afterwards, finished work cannot be found by its time
+		if !try(func(d *decision) error { return d.evaluateAlert(a, nil, true) }) {
 			return false, unlessFull(err)
 		}
 	}
-	t := turned{scratch.View(), now, to, map[string][]state.Outcome{}}
+	t := rewinder{scratch.View(), now, to, map[string][]state.Outcome{}}
 	for row := range scratch.View().Rows() {
 		if run, ok := row.(*state.Run); ok && run.Schedule != "" && run.Parent == "" && run.ScheduledAt > to {
 			of := run.Workspace + " " + run.Schedule
@@ -46,16 +47,17 @@ func unlessFull(err error) error {
 	return err
 }
 
-// turned changes rows for an earlier log time.
-type turned struct {
+// rewinder adjusts rows for an earlier log time.
+type rewinder struct {
 	*state.View
 	now, to int64
-	// started are the runs that schedules have started for later due times, by workspace and schedule.
+	// started holds the runs that schedules have started for later due times, by workspace and
+	// schedule.
 	started map[string][]state.Outcome
 }
 
-func (t turned) row(old state.Row) (state.Row, bool) {
-	last := t.to - 1 // alerts have seen what has happened before t.to
+func (t rewinder) row(old state.Row) (state.Row, bool) {
+	last := t.to - 1 // alerts have evaluated everything before t.to
 	if _, ok := old.(*state.Alert); ok {
 		last = t.to
 	}
@@ -64,8 +66,8 @@ func (t turned) row(old state.Row) (state.Row, bool) {
 	case *state.Execution:
 		before := old.(*state.Execution)
 		planned := before.Step == 1 && before.Attempt == 1 && t.Run(before.Run) != nil && t.Run(before.Run).ScheduledAt > 0
-		if before.CreatedAt > t.to && !planned && before.ExecuteAfter > t.to { // otherwise a right clock has said when
-			row.ExecuteAfter, changed = t.soon(before.ExecuteAfter), true
+		if before.CreatedAt > t.to && !planned && before.ExecuteAfter > t.to { // otherwise the time came from a correct clock
+			row.ExecuteAfter, changed = t.shift(before.ExecuteAfter), true
 		}
 	case *state.Served:
 		changed = clamp(&row.At, t.to) || changed
@@ -81,7 +83,7 @@ func (t turned) row(old state.Row) (state.Row, bool) {
 			row.Response, changed = &answered, true
 		}
 	case *state.Gate:
-		changed = clamp(&row.Opens, t.to) || changed // it is looked at again
+		changed = clamp(&row.Opens, t.to) || changed // so that it is checked again
 	case *state.Starts:
 		row.Counts = slices.Clone(row.Counts)
 		for i := range row.Counts {
@@ -93,8 +95,9 @@ func (t turned) row(old state.Row) (state.Row, bool) {
 	return next, changed
 }
 
-// soon is what was to happen after the present log time, in the same while from the earlier one on.
-func (t turned) soon(at int64) int64 { return t.to + max(at-t.now, 0) }
+// shift converts a time after the current log time to the time with the same delay from the earlier
+// log time.
+func (t rewinder) shift(at int64) int64 { return t.to + max(at-t.now, 0) }
 
 func clamp(at *int64, to int64) bool {
 	later := *at > to
@@ -102,9 +105,11 @@ func clamp(at *int64, to int64) bool {
 	return later
 }
 
-// schedule goes on with the due times after the earlier log time. Those for which a run was started are not decided again (firing.started), as far as the
-// schedule or the table of runs remembers them. That others were missed is taken back, because they have not come yet.
-func (t turned) schedule(s *state.Schedule) (changed bool) {
+// schedule resumes a schedule at the due times after the earlier log time. Due times for which a
+// run was started are not decided again (see firing.started), as far as the schedule or the runs
+// table records them. Other due times are no longer marked as missed, because they are still in the
+// future.
+func (t rewinder) schedule(s *state.Schedule) (changed bool) {
 	since := t.to - s.Delay()
 	s.Past = slices.DeleteFunc(slices.Clone(s.Past), func(o state.Outcome) bool {
 		early := o.Skipped == skippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since

@@ -35,7 +35,8 @@ func (r *rig) turnBack(by int64) (entries int) {
 	}
 }
 
-// TestDueTimesAfterAWrongClock: the clock was two hours ahead for a while. What was missed in these hours has not come yet. What was started stays started.
+// TestDueTimesAfterAWrongClock: the clock was two hours ahead for a while. What was missed in these
+// hours has not come yet. What was started stays started.
 func TestDueTimesAfterAWrongClock(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
@@ -85,7 +86,8 @@ func TestDueTimesAfterAWrongClock(t *testing.T) {
 	}
 }
 
-// TestLagHasToLast: a clock that is wrong for a minute turns nothing back, nor does one that is wrong by little.
+// TestLagHasToLast: a clock that is wrong for a minute turns nothing back, nor does one that is
+// wrong by little.
 func TestLagHasToLast(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -123,11 +125,11 @@ func TestToldOnceAfterAWrongClock(t *testing.T) {
 		r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	}
 	fail()
-	r.wantTold(r.told(gatherEvents), "1 failed m/flow E:")
+	r.wantTold(r.told(alertBatchWindow), "1 failed m/flow E:")
 	fail() // is told when the time is turned back
 	r.now += 1000
 	r.turnBack(2 * 3_600_000)
-	r.wantTold(r.told(gatherEvents), "1 failed m/flow E:")
+	r.wantTold(r.told(alertBatchWindow), "1 failed m/flow E:")
 	r.wantTold(r.told(2 * 3_600_000))
 }
 
@@ -165,7 +167,8 @@ func TestWhatBeganUnderAWrongClock(t *testing.T) {
 	}
 }
 
-// TestTurningBackTakesSeveralEntries: each has room for some changes only, and the time is set with the last one.
+// TestTurningBackTakesSeveralEntries: each has room for some changes only, and the time is set with
+// the last one.
 func TestTurningBackTakesSeveralEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

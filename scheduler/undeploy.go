@@ -8,14 +8,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// RemoveDeployment removes a deployment with all its versions, and the workflows that are registered from it.
+// RemoveDeployment removes a deployment with all its versions, and the workflows that are
+// registered from it.
 type RemoveDeployment struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing, even if the name was deployed again. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect, even if
+	// the name was deployed again.
 	RequestID, Workspace, Name string
 }
 
 func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
-	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
 		return Answer{}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -26,24 +28,24 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no deployment " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
 	if runs := d.runsWith(old); len(runs) > 0 {
-		most, more := min(len(runs), maxNamed), ""
-		if len(runs) > most {
-			more = " and " + strconv.Itoa(len(runs)-most) + " more"
+		listed, more := min(len(runs), maxNamed), ""
+		if len(runs) > listed {
+			more = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is needed by unfinished runs: " + strings.Join(runs[:most], ", ") + more,
+		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is needed by unfinished runs: " + strings.Join(runs[:listed], ", ") + more,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := d.undeploy(old); err != nil {
 		return Answer{}, err
 	}
-	d.noted(r.RequestID, r.Name)
+	d.storeAnswer(r.RequestID, r.Name)
 	return Answer{}, nil
 }
 
-// maxNamed is how many runs a refusal names.
+// maxNamed is the maximum number of runs listed in a refusal.
 const maxNamed = 5
 
-// runsWith are the runs with unfinished executions that use any version of a deployment.
+// runsWith returns the runs with unfinished executions that use any version of a deployment.
 func (d *decision) runsWith(by *state.Deployment) (runs []string) {
 	for e := range d.Unfinished(by.Workspace) {
 		if slices.ContainsFunc(by.Versions, func(v state.DeployedVersion) bool { return v.Code == e.Code }) {
@@ -54,7 +56,8 @@ func (d *decision) runsWith(by *state.Deployment) (runs []string) {
 	return slices.Compact(runs)
 }
 
-// undeploy deletes a deployment that no unfinished execution needs. Without the row, nodes drop the code, and nothing holds its blobs any more.
+// undeploy deletes a deployment that no unfinished execution needs. Once the row is gone, nodes
+// drop the code and its blobs are no longer referenced.
 func (d *decision) undeploy(old *state.Deployment) error {
 	var modules []ModuleManifest
 	for _, m := range old.Serves {
@@ -64,7 +67,8 @@ func (d *decision) undeploy(old *state.Deployment) error {
 	return d.registerAll(old.Workspace, modules, registration{})
 }
 
-// makeRoom lets a workspace have one more deployment. If it has as many as are possible, the script goes that nothing needs and that was deployed first.
+// makeRoom makes room for one more deployment in a workspace. If the workspace is at its limit, it
+// removes the unused script that was deployed first.
 func (d *decision) makeRoom(workspace string) error {
 	all := slices.Collect(d.Deployments(workspace))
 	if len(all) < maxDeployments {
@@ -86,7 +90,7 @@ func (d *decision) makeRoom(workspace string) error {
 	return d.undeploy(oldest)
 }
 
-// scheduled are the modules with a workflow that a schedule or a trigger starts.
+// scheduled returns the modules with a workflow that a schedule or a trigger starts.
 func (d *decision) scheduled(workspace string) map[string]bool {
 	modules := map[string]bool{}
 	for s := range d.Schedules(workspace) {

@@ -2,15 +2,16 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// CodePacked: a run that the decision needs is packed; the leader unpacks it (Details "run") and asks again. It never leaves
-// the leader.
+// CodePacked means that the decision needs a packed run. The leader unpacks the run (Details "run")
+// and retries, so this code never leaves the leader.
 const CodePacked = "packed"
 
-// CodeBusy: the run is just being put away; the leader asks again.
+// CodeBusy means that the run is being packed. The leader retries.
 const CodeBusy = "busy"
 
-// present refuses a decision that needs a run which is packed, as far as the workspace can see it.
-func (d *decision) present(workspace, run string) error {
+// requireUnpacked refuses a decision that needs a run that is packed and visible from the
+// workspace.
+func (d *decision) requireUnpacked(workspace, run string) error {
 	if run == "" || d.Run(run) != nil {
 		return nil
 	}
@@ -20,7 +21,8 @@ func (d *decision) present(workspace, run string) error {
 	return nil
 }
 
-// VisiblePack gives the pack of a run as seen from a workspace: nil for one that is not packed or belongs to another project.
+// VisiblePack returns the pack of a run as seen from a workspace, or nil if the run is not packed
+// or belongs to another project.
 func VisiblePack(v *state.View, workspace, run string) *state.Pack {
 	p := v.Packed(run)
 	if p == nil || p.Workspace != workspace && v.Project(p.Workspace) != v.Project(workspace) {
@@ -29,8 +31,9 @@ func VisiblePack(v *state.View, workspace, run string) *state.Pack {
 	return p
 }
 
-// presentAll is present for what is awaited in the listed arguments. Of what the values found there refer to, the packed is over.
-func (d *decision) presentAll(workspace string, waitFor []int, arguments []state.Value) error {
+// requireAwaitedUnpacked calls requireUnpacked for the references in the awaited arguments. Packed
+// runs that the resulting values refer to have already finished.
+func (d *decision) requireAwaitedUnpacked(workspace string, waitFor []int, arguments []state.Value) error {
 	for _, i := range waitFor {
 		if i < 0 || i >= len(arguments) {
 			continue
@@ -39,7 +42,7 @@ func (d *decision) presentAll(workspace string, waitFor []int, arguments []state
 			if ref.Kind != state.KindExecution && ref.Kind != state.KindInput {
 				continue
 			}
-			if err := d.present(workspace, state.RunOf(ref.ID)); err != nil {
+			if err := d.requireUnpacked(workspace, state.RunOf(ref.ID)); err != nil {
 				return err
 			}
 		}
@@ -47,8 +50,8 @@ func (d *decision) presentAll(workspace string, waitFor []int, arguments []state
 	return nil
 }
 
-// UnpackRuns returns packed runs to the tables. The leader makes this request itself. What their links lead to has to be in
-// the tables, or to come with them.
+// UnpackRuns restores packed runs to the tables. The leader issues this request itself. The targets
+// of their links must be in the tables or in the same request.
 type UnpackRuns struct {
 	Runs []UnpackedRun
 }
@@ -56,11 +59,12 @@ type UnpackRuns struct {
 // UnpackedRun is a run from a pack, or a part of one.
 type UnpackedRun struct {
 	Run, Pack string
-	// Rows as state.EncodeRun gives them, the run's own last.
+	// Rows are the rows as returned by state.EncodeRun, with the run's own row last.
 	Rows []state.Effect
-	// More parts follow. What came is erased if another leader comes before the last one.
+	// More reports that more parts follow. The parts received so far are erased if the leader
+	// changes before the last one.
 	More bool
-	// Digest of all its rows, as state.EncodeRun gives it.
+	// Digest is the digest of all the run's rows, as returned by state.EncodeRun.
 	Digest uint64
 }
 
@@ -76,7 +80,7 @@ func (r *UnpackRuns) decide(d *decision) (Answer, error) {
 				continue
 			}
 			if id, _ := state.ParseExecutionID(e.Result.Link); d.Execution(id) == nil {
-				if err := d.present(e.Workspace, id.Run); err != nil {
+				if err := d.requireUnpacked(e.Workspace, id.Run); err != nil {
 					return Answer{}, err
 				}
 			}
@@ -87,13 +91,13 @@ func (r *UnpackRuns) decide(d *decision) (Answer, error) {
 
 func (d *decision) unpack(r *UnpackedRun) error {
 	if d.Run(r.Run) != nil {
-		return nil // a repeat
+		return nil // a duplicate
 	}
 	pack := d.Pack(r.Pack)
 	if pack == nil || !pack.Has(r.Run) {
 		return refuse(CodeBusy, "run %s has left pack %s", r.Run, r.Pack)
 	}
-	erase := d.Sweep(eraseOf(r.Run))
+	erase := d.Sweep(eraseSweepID(r.Run))
 	if erase != nil && !erase.Held {
 		return refuse(CodeBusy, "run %s is just being put away", r.Run)
 	}
@@ -103,7 +107,7 @@ func (d *decision) unpack(r *UnpackedRun) error {
 		}
 	}
 	if r.More {
-		d.Put(&state.Sweep{ID: eraseOf(r.Run), Kind: state.SweepErase, Subject: r.Run, Held: true})
+		d.Put(&state.Sweep{ID: eraseSweepID(r.Run), Kind: state.SweepErase, Subject: r.Run, Held: true})
 		return nil
 	}
 	if _, digest, err := state.EncodeRun(&d.View, r.Run); err != nil || digest != r.Digest {
@@ -124,7 +128,8 @@ func (d *decision) unpack(r *UnpackedRun) error {
 	return nil
 }
 
-// EraseLeftovers removes the runs that an earlier leader has unpacked only in part. It is the first request of a new leader.
+// EraseLeftovers removes the runs that an earlier leader unpacked only partially. It is the first
+// request of a new leader.
 type EraseLeftovers struct{}
 
 func (r *EraseLeftovers) decide(d *decision) (Answer, error) {

@@ -2,13 +2,14 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// UploadWindow is how long a file that was uploaded is kept if no run takes it, milliseconds.
+// UploadWindow is how long an uploaded file is kept if no run uses it, in milliseconds.
 const UploadWindow = 24 * 60 * 60 * 1000
 
-// KeepUpload makes an asset of a file that a client has uploaded. A repeat keeps it for longer.
+// KeepUpload creates an asset from a file that a client has uploaded. Repeating the request extends
+// its retention.
 type KeepUpload struct {
 	Workspace string
-	// BlobKey is that of the asset's list.
+	// BlobKey is the key of the asset's entry list.
 	BlobKey string
 	Entry   state.AssetEntry
 }

@@ -2,9 +2,10 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// final tells whether something that is waited for in a workspace has come to its end, and gives the value of an execution
-// that has one. What does not exist there, or is of another project, is not waited for.
-func final(v *state.View, workspace string, ref state.Reference) (value *state.Value, over bool) {
+// final reports whether something awaited in a workspace has finished, and returns its value if it
+// is an execution that has one. Anything that does not exist there, or belongs to another project,
+// is not waited for.
+func final(v *state.View, workspace string, ref state.Reference) (value *state.Value, done bool) {
 	if ref.Kind == state.KindInput {
 		in := VisibleInput(v, workspace, ref.ID)
 		return nil, in == nil || in.Response != nil
@@ -23,12 +24,12 @@ func final(v *state.View, workspace string, ref state.Reference) (value *state.V
 	return value, true
 }
 
-// maxWaits bounds the rows that one decision makes of the waits of one execution. What is beyond is waited for when those are
-// final.
+// maxWaits is the maximum number of wait rows that one decision creates for one execution. Further
+// references are waited for once those are final.
 const maxWaits = 1000
 
-// awaitArguments holds an attempt back until all that the listed arguments refer to is final, and what the values found
-// there refer to, and so on.
+// awaitArguments holds an attempt back until everything that its awaited arguments refer to is
+// final, recursively through the resulting values.
 func (d *decision) awaitArguments(e *state.Execution) {
 	e.Wait = state.WaitNone
 	if d.await(e, awaited(d.Step(e.ID().StepID()))) > 0 {
@@ -36,11 +37,11 @@ func (d *decision) awaitArguments(e *state.Execution) {
 	}
 }
 
-// await makes rows of what of the references is not final; it gives how many there are. What may have to wait for the
-// execution itself is not waited for: values may lead in circles.
+// await creates wait rows for the references that are not final and returns their number. It skips
+// those that may have to wait for e itself, because values may form cycles.
 func (d *decision) await(e *state.Execution, refs []state.Reference) (rows int) {
 	s := search{v: &d.View, workspace: e.Workspace, seen: map[string]bool{e.ID().String(): true}}
-	s.look(refs)
+	s.visit(refs)
 	if len(s.open) == 0 {
 		return 0
 	}
@@ -58,7 +59,7 @@ func (d *decision) await(e *state.Execution, refs []state.Reference) (rows int) 
 	return rows
 }
 
-// awaited are the references of the arguments that a step waits for.
+// awaited returns the references in the arguments that a step waits for.
 func awaited(s *state.Step) (refs []state.Reference) {
 	for _, i := range s.WaitFor {
 		if i < len(s.Arguments) {
@@ -68,7 +69,7 @@ func awaited(s *state.Step) (refs []state.Reference) {
 	return refs
 }
 
-// search goes through references and the values behind them for those that are not final, up to maxWaits.
+// search traverses references and their values to find those that are not final, up to maxWaits.
 type search struct {
 	v         *state.View
 	workspace string
@@ -76,7 +77,7 @@ type search struct {
 	open      []state.Reference
 }
 
-func (s *search) look(refs []state.Reference) {
+func (s *search) visit(refs []state.Reference) {
 	for _, r := range refs {
 		if r.Kind != state.KindExecution || s.seen[r.ID] || len(s.open) == maxWaits {
 			continue
@@ -87,12 +88,12 @@ func (s *search) look(refs []state.Reference) {
 		case !over:
 			s.open = append(s.open, r)
 		case value != nil:
-			s.look(value.References)
+			s.visit(value.References)
 		}
 	}
 }
 
-// WaitsFor lists what an execution that was not given away waits for.
+// WaitsFor returns the references that an unassigned execution waits for.
 func WaitsFor(v *state.View, e *state.Execution) (open []state.Reference) {
 	if e.Wait == state.WaitNone || e.Result != nil {
 		return nil
@@ -103,8 +104,8 @@ func WaitsFor(v *state.View, e *state.Execution) (open []state.Reference) {
 	return open
 }
 
-// wake marks that an execution has come to its end, if it has, and others wait for it or for one that arrives at it:
-// they go on in a sweep, however many they are.
+// wake schedules a sweep if an execution has its outcome and others wait for it, or for an
+// execution that leads to it. The sweep resumes the waiters, however many there are.
 func (d *decision) wake(id state.ExecutionID) {
 	if !d.AnyWaits() || Outcome(&d.View, id) == nil {
 		return
@@ -117,7 +118,7 @@ func (d *decision) wake(id state.ExecutionID) {
 	}
 }
 
-// wakeInput marks that an input has its response, if an execution waits for it.
+// wakeInput schedules a sweep for an input that has its response, if an execution waits for it.
 func (d *decision) wakeInput(id state.InputID) {
 	for range d.Waiters(state.KindInput, id.String()) {
 		d.Put(&state.Sweep{ID: "wake " + id.String(), Kind: state.SweepWake, Subject: id.String()})
@@ -125,35 +126,37 @@ func (d *decision) wakeInput(id state.InputID) {
 	}
 }
 
-// awaitItem gives the wait for an item of a stream, none when the item is there already or never will be.
+// awaitItem returns the wait for an item of a stream, or none if the item is already available or
+// never will be.
 func (d *decision) awaitItem(e *state.Execution, stream string, item int64) []*state.Wait {
 	w := &state.Wait{Kind: state.KindStream, On: stream, Item: item}
 	id, _ := state.ParseStreamID(stream)
-	if s := d.Stream(id); s == nil || d.Project(s.Workspace) != d.Project(e.Workspace) || !d.lacks(w) {
+	if s := d.Stream(id); s == nil || d.Project(s.Workspace) != d.Project(e.Workspace) || !d.itemPending(w) {
 		return nil
 	}
 	d.events = append(d.events, Event{Kind: EventWanted, Stream: stream})
 	return []*state.Wait{w}
 }
 
-// lacks tells whether a stream may still get the item that is waited for, and does not have it.
-func (d *decision) lacks(w *state.Wait) bool {
+// itemPending reports whether a stream does not have the awaited item yet but may still receive it.
+func (d *decision) itemPending(w *state.Wait) bool {
 	id, _ := state.ParseStreamID(w.On)
 	s := d.Stream(id)
 	return s != nil && s.Ending == nil && d.Length(id) <= w.Item
 }
 
-// wakeReaders marks that a stream has an item for which an execution waits, or has ended.
+// wakeReaders schedules a sweep if a stream has an item that an execution waits for, or has ended.
 func (d *decision) wakeReaders(id state.StreamID) {
 	for w := range d.Waiters(state.KindStream, id.String()) {
-		if !d.lacks(w) {
+		if !d.itemPending(w) {
 			d.Put(&state.Sweep{ID: "wake " + id.String(), Kind: state.SweepWake, Subject: id.String()})
 			return
 		}
 	}
 }
 
-// AwaitedItem is the lowest item of a stream for which suspended executions wait, -1 if none does.
+// AwaitedItem returns the lowest item of a stream that a suspended execution waits for, or -1 if
+// none does.
 func AwaitedItem(v *state.View, stream string) int64 {
 	lowest := int64(-1)
 	for w := range v.Waiters(state.KindStream, stream) {
@@ -165,7 +168,8 @@ func AwaitedItem(v *state.View, stream string) int64 {
 	return lowest
 }
 
-// sweepWake lets go on what waits for an execution, or for one that arrives at it, or for an input, or for a stream.
+// sweepWake resumes the waiters of an input, a stream, or an execution and the executions that lead
+// to it.
 func (d *decision) sweepWake(s *state.Sweep, limit int) (used int, done bool) {
 	subject := []state.Reference{{Kind: state.KindInput, ID: s.Subject}}
 	if id, ok := state.ParseExecutionID(s.Subject); ok {
@@ -181,17 +185,18 @@ func (d *decision) sweepWake(s *state.Sweep, limit int) (used int, done bool) {
 			if used >= limit {
 				return used, false
 			}
-			if w.Kind != state.KindStream || !d.lacks(w) {
-				used += d.goOn(w)
+			if w.Kind != state.KindStream || !d.itemPending(w) {
+				used += d.resolveWait(w)
 			}
 		}
 	}
 	return used, true
 }
 
-// goOn ends one wait; it gives how many rows it changed. Of those that wait for any, and of what ended while it waited,
-// rows are left behind: each goes when what it names is final.
-func (d *decision) goOn(w *state.Wait) (rows int) {
+// resolveWait ends one wait and returns the number of rows it changed. Executions that wait for any
+// of several handles, or that ended while waiting, leave stale rows behind. Each of those is
+// removed when its subject is final.
+func (d *decision) resolveWait(w *state.Wait) (rows int) {
 	d.Delete(w)
 	id, _ := state.ParseExecutionID(w.Execution)
 	e := d.Execution(id)
@@ -220,15 +225,16 @@ func (d *decision) goOn(w *state.Wait) (rows int) {
 // maxSearch bounds the search of waitingFor.
 const maxSearch = 1000
 
-// waitsFor tells whether the unfinished x may have to wait for e: then e must not wait for x, nor have its outcome. Where
-// that cannot be told it is taken to be so, which costs only a call.
+// waitsFor reports whether the unfinished execution x may have to wait for e. If so, e must neither
+// wait for x nor share its outcome. When in doubt it returns true, which costs only an extra call.
 func (d *decision) waitsFor(x, e *state.Execution) bool {
 	waiting, all := waitingFor(&d.View, e)
 	return !all || waiting[x.ID()]
 }
 
-// waitingFor gives the executions that may have to wait for an execution: itself, what called it, was given it or does not start before it
-// is final, up to the root, and whatever has its outcome with what called that. all is false when there are too many.
+// waitingFor returns the executions that may have to wait for e: e itself; those that called it,
+// were answered with it, or cannot start until it is final, up to the root; and those that share
+// its outcome, with their callers. all is false if there are too many.
 func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionID]bool, all bool) {
 	open, waiting := []*state.Execution{e}, map[state.ExecutionID]bool{}
 	add := func(id string) *state.Execution {
@@ -251,7 +257,7 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 		if waiting[w.ID()] = true; len(waiting) > maxSearch {
 			return waiting, false
 		}
-		for same := range v.Linked(w.ID()) { // with the next this comes to all of its Chain, once
+		for same := range v.Linked(w.ID()) { // together with the next check, visits its whole Chain once
 			open = append(open, same)
 		}
 		if before := retriedBy(v, w); before != nil {
@@ -262,11 +268,11 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 		}
 		for h := range v.Waiters(state.KindExecution, w.ID().String()) {
 			if x := add(h.Execution); x != nil && x.Wait == state.WaitNone {
-				open = open[:len(open)-1] // left behind
+				open = open[:len(open)-1] // a stale wait
 			}
 		}
 		if by := parentOf(v, w.ID().StepID()); by != nil {
-			// Later attempts, too, may be given what an earlier one has called.
+			// Later attempts may also reuse the calls of an earlier one.
 			open = append(open, by, lastAttempt(v, by), v.LatestAttempt(by.ID().StepID()))
 		}
 	}

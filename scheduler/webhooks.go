@@ -9,47 +9,53 @@ import (
 )
 
 const (
-	// DeliveryWindow is how long a webhook recognises a delivery, milliseconds. GitHub can repeat those of the last three days.
+	// DeliveryWindow is how long a webhook deduplicates deliveries, in milliseconds. GitHub can
+	// redeliver those of the last three days.
 	DeliveryWindow = 3 * 24 * 60 * 60 * 1000
-	// refusalPause is the least time between two refusals of strangers that a webhook notes, milliseconds, so that they cannot fill the log.
-	refusalPause = 1000
-	// rateWindow is the minute in which a webhook counts its runs.
+	// minRefusalInterval is the minimum time, in milliseconds, between two recorded refusals of
+	// unauthenticated senders, so that they cannot fill the log.
+	minRefusalInterval = 1000
+	// rateWindow is the one-minute window of a webhook's rate limit.
 	rateWindow = 60_000
-	// refusalAlertInterval is the min time between two alerts of one kind for a webhook, milliseconds.
+	// refusalAlertInterval is the minimum time between two alerts of one kind for a webhook, in
+	// milliseconds.
 	refusalAlertInterval = 60 * 60_000
 
 	// NoteRefusal recognizes these messages, which older nodes send too.
 	pausedMessage    = "the webhook is paused"
 	rateLimitMessage = "the webhook has reached its limit of runs"
 
-	// CodePaused: the webhook is paused. CodeRateLimited: it has started as many runs as it may in a minute, or the desk has had its mails of an hour.
+	// CodePaused means that the webhook is paused. CodeRateLimited means that it has reached its
+	// limit of runs per minute, or that the desk has reached its limit of mails per hour.
 	CodePaused      = "paused"
 	CodeRateLimited = "rate_limited"
 )
 
-// What came of a request that a webhook has accepted.
+// Outcomes of a request that a webhook has accepted.
 const (
 	WebhookStarted  = "started"
 	WebhookRepeated = "repeated"
 	WebhookPinged   = "pinged"
 )
 
-// ofWebhook begins the Creator of the runs that a webhook starts.
-const ofWebhook = "webhook "
+// webhookCreatorPrefix is the prefix of the Creator of the runs that a webhook starts.
+const webhookCreatorPrefix = "webhook "
 
-// WebhookCreator names a webhook as the maker of runs.
-func WebhookCreator(name string) string { return ofWebhook + name }
+// WebhookCreator returns the Creator of the runs that the named webhook starts.
+func WebhookCreator(name string) string { return webhookCreatorPrefix + name }
 
-// WebhookOf gives the webhook of a Creator, if it is one.
-func WebhookOf(creator string) (name string, ok bool) { return strings.CutPrefix(creator, ofWebhook) }
+// WebhookOf returns the name of the webhook in a Creator, and whether the creator is a webhook.
+func WebhookOf(creator string) (name string, ok bool) {
+	return strings.CutPrefix(creator, webhookCreatorPrefix)
+}
 
-// AddWebhook gives a workflow an address. The answer has the Webhook.
+// AddWebhook creates a URL that starts a workflow. It sets Answer.Webhook.
 type AddWebhook struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID       string
 	Workspace, Name string
 	Terms           state.WebhookTerms
-	// Sealed is the secret as the node that was asked has encrypted it.
+	// Sealed is the secret, encrypted by the node that received the request.
 	Sealed []byte
 }
 
@@ -70,7 +76,7 @@ func (r *AddWebhook) decide(d *decision) (Answer, error) {
 	})
 }
 
-// ChangeWebhook changes what is not nil. The answer has the Webhook.
+// ChangeWebhook updates a webhook with the fields that are not nil. It sets Answer.Webhook.
 type ChangeWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
 	Terms                      *state.WebhookTerms
@@ -102,7 +108,7 @@ func (r *ChangeWebhook) decide(d *decision) (Answer, error) {
 	})
 }
 
-// RemoveWebhook ends a webhook. Its runs go on.
+// RemoveWebhook removes a webhook. Its runs continue.
 type RemoveWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
 }
@@ -121,9 +127,10 @@ func noWebhook(name string) error {
 	return refuse(CodeNotFound, "the workspace has no webhook %s", name)
 }
 
-// changeWebhook decides a change once for each request id. A repeat is answered with the webhook as it is now, if it is still there.
-func (d *decision) changeWebhook(requestID, workspace, name string, how func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
-	known, err := d.repeated(requestID)
+// changeWebhook applies a change once per request ID. A duplicate request is answered with the
+// current webhook, if it still exists.
+func (d *decision) changeWebhook(requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
+	known, err := d.previousAnswer(requestID)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -137,25 +144,27 @@ func (d *decision) changeWebhook(requestID, workspace, name string, how func(old
 	if _, err := d.workspace(workspace); err != nil {
 		return Answer{}, err
 	}
-	if h, err = how(h); err != nil {
+	if h, err = apply(h); err != nil {
 		return Answer{}, err
 	}
-	d.noted(requestID, h.ID)
+	d.storeAnswer(requestID, h.ID)
 	return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
 }
 
-// CallWebhook starts a run for a request whose sender has shown the secret. The run, its delivery and its count are one change.
+// CallWebhook starts a run for an authenticated request. The run, its delivery record and the rate
+// counter are written in one change.
 type CallWebhook struct {
-	// RequestID is a ULID: a repeat with the same one is answered with the same run.
+	// RequestID is a ULID. A duplicate request with the same ID is answered with the same run.
 	RequestID string
-	Webhook   string // its id
-	// Sealed is the secret that the node has checked, which may have been replaced since.
+	Webhook   string // webhook ID
+	// Sealed is the secret that the node verified, which may have been replaced since.
 	Sealed []byte
-	// Delivery is the same for a request that its sender repeats; "" if the sender does not say.
+	// Delivery is an ID that stays the same when the sender retries, or "" if the sender provides
+	// none.
 	Delivery string
-	// Ping only asks whether the webhook works.
+	// Ping only checks that the webhook works.
 	Ping bool
-	// Module and Target are the workflow that the Arguments were made for.
+	// Module and Target identify the workflow for which Arguments were built.
 	Module, Target string
 	Arguments      []state.Value
 }
@@ -183,7 +192,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 		d.Put(&h)
 		return Answer{}, nil
 	}
-	if err := WebhookCloses(old, d.now); err != nil {
+	if err := CheckWebhookOpen(old, d.now); err != nil {
 		return Answer{}, err
 	}
 	submit := &SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
@@ -206,7 +215,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	return Answer{RunID: id}, nil
 }
 
-// Delivered gives the run that a delivery has started, "" if it is new.
+// Delivered returns the run that a delivery has started, or "" if the delivery is new.
 func Delivered(v *state.View, h *state.Webhook, delivery string, now int64) string {
 	if k := v.Request(state.RequestDelivery, h.Workspace, h.ID+delivery); k != nil && k.ExpiresAt > now {
 		return k.Answer
@@ -214,8 +223,8 @@ func Delivered(v *state.View, h *state.Webhook, delivery string, now int64) stri
 	return ""
 }
 
-// WebhookCloses says why a webhook starts no run now, nil if it does.
-func WebhookCloses(h *state.Webhook, now int64) error {
+// CheckWebhookOpen returns an error if a webhook cannot start a run now.
+func CheckWebhookOpen(h *state.Webhook, now int64) error {
 	if h.PausedAt != 0 {
 		return &Error{Code: CodePaused, Message: pausedMessage, Hint: "send the request again after 'coflux webhooks resume'"}
 	}
@@ -228,25 +237,26 @@ func WebhookCloses(h *state.Webhook, now int64) error {
 	return nil
 }
 
-// NoteRefusal tells people why a webhook has refused a request.
+// NoteRefusal records, for users, why a webhook refused a request.
 type NoteRefusal struct {
-	Webhook string // its id
+	Webhook string // webhook ID
 	Why     string
-	Proven  bool // the sender knows the secret
+	Proven  bool // the sender is authenticated
 }
 
-// IsNews tells whether the refusal is noted: after a pause, or at once if a known sender meets something else than the last time.
-func (r *NoteRefusal) IsNews(h *state.Webhook, now int64) bool {
-	return now >= h.RefusedAt+refusalPause || r.Proven && (r.Why != h.Refusal || h.UsedAt > h.RefusedAt)
+// ShouldRecord reports whether the refusal should be recorded: after minRefusalInterval, or
+// immediately if an authenticated sender gets a different outcome than last time.
+func (r *NoteRefusal) ShouldRecord(h *state.Webhook, now int64) bool {
+	return now >= h.RefusedAt+minRefusalInterval || r.Proven && (r.Why != h.Refusal || h.UsedAt > h.RefusedAt)
 }
 
 func (r *NoteRefusal) decide(d *decision) (Answer, error) {
-	if old := d.WebhookAt(r.Webhook); old != nil && r.IsNews(old, d.now) {
+	if old := d.WebhookAt(r.Webhook); old != nil && r.ShouldRecord(old, d.now) {
 		h := *old
 		h.RefusedAt, h.Refusal = d.now, r.Why
 		limited := strings.HasPrefix(r.Why, rateLimitMessage)
 		switch {
-		case !r.Proven || r.Why == pausedMessage: // strangers must not raise alerts, and a pause is intended
+		case !r.Proven || r.Why == pausedMessage: // unauthenticated senders must not raise alerts, and a pause is intended
 		case limited && d.now >= h.LimitedAt+refusalAlertInterval:
 			h.LimitedAt = d.now
 		case !limited && d.now >= h.RejectedAt+refusalAlertInterval:
@@ -258,13 +268,14 @@ func (r *NoteRefusal) decide(d *decision) (Answer, error) {
 }
 
 // refusedDeliveries finds the webhooks that have refused an authenticated sender since the last
-// check. Some senders, such as GitHub, never retry, so the event is lost unless somebody resends it.
-func (w *watcher) refusedDeliveries() {
+// check. Some senders, such as GitHub, never retry, so the event is lost unless somebody resends
+// it.
+func (w *alertEvaluator) refusedDeliveries() {
 	for h := range w.AllWebhooks() {
 		report := func(at int64, text string) {
 			if at != 0 && at >= w.Seen && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
 				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.nameOf(h.Workspace),
-					Workflow: h.Terms.Module + "/" + h.Terms.Target, Text: line("webhook " + h.Name + " refused " + text)})
+					Workflow: h.Terms.Module + "/" + h.Terms.Target, Text: truncateLine("webhook " + h.Name + " refused " + text)})
 			}
 		}
 		report(h.LimitedAt, "deliveries above its rate limit: raise it with 'coflux webhooks update "+h.Name+" --per-minute N', and resend them if the sender does not retry")

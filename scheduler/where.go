@@ -10,20 +10,24 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Where something may run: the rule that placement goes by, and the sentences that say it to people.
+// This file defines where an execution may run: the rule that placement applies, and the messages
+// that explain it to users.
 
-// SameNode is the requirement of calls with same_node=True. Its value is the id of the node that runs the caller. No tag can have this name.
+// SameNode is the requirement of calls with same_node=True. Its value is the ID of the node that
+// runs the caller. No tag can have this name.
 const SameNode = "@node"
 
-// onNodeOf adds to the tags that a call requires that only the node of its caller may run it.
+// onNodeOf returns tags plus the requirement that a call run on the node of its caller.
 func onNodeOf(caller *state.Execution, tags state.Tags) state.Tags {
 	all := state.Tags{SameNode: {caller.Node}}
 	maps.Copy(all, tags)
 	return all
 }
 
-// homeOf is the node on which the calls of an execution with same_node=True count as made. If the execution goes on elsewhere after a loss, they are
-// made again there, because the files are gone, unless they have restart=False. If it was only suspended, they are not, or it could be suspended for them for ever.
+// homeOf returns the node to which an execution's calls with same_node=True are attributed. If the
+// execution resumes on another node after a loss, the calls are repeated there because the files
+// are gone, unless they have restart=False. After a mere suspension they are not repeated, or the
+// execution could suspend for them forever.
 func (d *decision) homeOf(e *state.Execution) string {
 	for {
 		before := retriedBy(&d.View, e)
@@ -34,7 +38,8 @@ func (d *decision) homeOf(e *state.Execution) string {
 	}
 }
 
-// callersNode splits what a class requires: the node of its caller, "" if any may run it, and the tags.
+// callersNode splits the requirements of a class into the caller's node, or "" if any node may run
+// it, and the tags.
 func callersNode(requires string) (node, tags string) {
 	others := state.Tags{}
 	for _, r := range state.ParseRequires(requires) {
@@ -47,16 +52,19 @@ func callersNode(requires string) (node, tags string) {
 	return node, others.Text()
 }
 
-// onlyThere goes on from a sentence that says why something waits, if only the node of its caller may run it.
-func onlyThere(requires string) string {
+// sameNodeSuffix returns a note to append to a wait reason if only the caller's node may run the
+// execution.
+func sameNodeSuffix(requires string) string {
 	if node, _ := callersNode(requires); node == "" {
 		return ""
 	}
 	return " (with same_node=True, only the node of its caller counts)"
 }
 
-// lastSession is the draining session that still takes an execution, nil if there is none. No other session can run the execution, and the node waits for
-// its caller. A node that stops does not wait for a durable caller that can go on elsewhere, unless only this node may run the call.
+// lastSession returns the draining session that still accepts an execution, or nil. That is the
+// case if no other session can run the execution and the node is waiting for its caller. A stopping
+// node does not wait for a durable caller that can resume elsewhere, unless only this node may run
+// the call.
 func lastSession(v *state.View, e *state.Execution) *state.Session {
 	if s := drainedFor(v, e); s != nil {
 		return s
@@ -66,7 +74,7 @@ func lastSession(v *state.View, e *state.Execution) *state.Session {
 		return nil
 	}
 	s := v.Session(caller.Session)
-	if s == nil || s.State != state.SessionDraining || !onlyOne(v, s, e) {
+	if s == nil || s.State != state.SessionDraining || !onlyEligible(v, s, e) {
 		return nil
 	}
 	if node, _ := callersNode(e.Requires); node == "" && v.Step(caller.ID().StepID()).Durable && !streamed(v, caller) && lastSession(v, caller) == nil {
@@ -75,16 +83,17 @@ func lastSession(v *state.View, e *state.Execution) *state.Session {
 	return s
 }
 
-// onlyOne tells whether a session can run an execution that no open session can.
-func onlyOne(v *state.View, s *state.Session, e *state.Execution) bool {
+// onlyEligible reports whether s can run an execution that no open session can.
+func onlyEligible(v *state.View, s *state.Session, e *state.Execution) bool {
 	class := e.Class()
 	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(lacks(s, class)) == 0 && NoSession(v, class) != ""
 }
 
-// callerOf is the latest attempt of the execution that called another one, nil for what was started from outside.
+// callerOf returns the latest attempt of the execution that called e, or nil if e was started
+// externally.
 func callerOf(v *state.View, e *state.Execution) *state.Execution {
 	caller := parentOf(v, e.ID().StepID())
-	for caller != nil && caller.Result != nil && caller.Result.Type == state.ResultSpawned { // the call that has become the run of a workflow
+	for caller != nil && caller.Result != nil && caller.Result.Type == state.ResultSpawned { // a workflow call that became a run
 		caller = parentOf(v, caller.ID().StepID())
 	}
 	if caller == nil {
@@ -93,7 +102,8 @@ func callerOf(v *state.View, e *state.Execution) *state.Execution {
 	return lastAttempt(v, caller)
 }
 
-// nodeGone tells whether a node serves a workspace no more, so that whatever it ran there is lost.
+// nodeGone reports whether a node no longer serves a workspace, so that everything it ran there is
+// lost.
 func nodeGone(v *state.View, workspace, node string) bool {
 	for s := range v.SessionsByNode(node) {
 		if s.State != state.SessionLost && s.Workspace == workspace {
@@ -103,8 +113,8 @@ func nodeGone(v *state.View, workspace, node string) bool {
 	return true
 }
 
-// fits tells whether a session may run what has the requirements: it has one value of each, and each tag that it
-// accepts is required with a value that it accepts.
+// fits reports whether a session satisfies the requirements: it has one value of each, and each tag
+// that it accepts is required with a value that it accepts.
 func fits(s *state.Session, required []state.Requirement) bool {
 	for _, r := range required {
 		if !provides(s, r) {
@@ -114,7 +124,7 @@ func fits(s *state.Session, required []state.Requirement) bool {
 	return accepts(s, required)
 }
 
-// provides tells whether a session has one of the values that are asked for.
+// provides reports whether a session has one of the required values.
 func provides(s *state.Session, r state.Requirement) bool {
 	if r.Name == SameNode {
 		return slices.Contains(r.Values, s.Node)
@@ -122,7 +132,7 @@ func provides(s *state.Session, r state.Requirement) bool {
 	return overlap(s.Provides[r.Name], r.Values) || overlap(s.Accepts[r.Name], r.Values) || r.Name == "node" && slices.Contains(r.Values, s.Node)
 }
 
-// accepts tells whether everything that a session insists on is required.
+// accepts reports whether the requirements include every tag in the session's Accepts.
 func accepts(s *state.Session, required []state.Requirement) bool {
 	for name, values := range s.Accepts {
 		if !slices.ContainsFunc(required, func(r state.Requirement) bool { return r.Name == name && overlap(values, r.Values) }) {
@@ -132,8 +142,8 @@ func accepts(s *state.Session, required []state.Requirement) bool {
 	return true
 }
 
-// knows tells whether a session has any value of a tag.
-func knows(s *state.Session, name string) bool {
+// hasTag reports whether a session has any value for a tag.
+func hasTag(s *state.Session, name string) bool {
 	return name == SameNode || len(s.Provides[name])+len(s.Accepts[name]) > 0
 }
 
@@ -141,8 +151,8 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(value string) bool { return slices.Contains(b, value) })
 }
 
-// NoSession says in a sentence why no session could take what is queued in a class, however many slots were free; "" when
-// one could. It knows the replicated state alone, so any node can say it.
+// NoSession returns a sentence that explains why no session could run the executions of a class,
+// even with free slots, or "" if one could. It uses only replicated state, so any node can call it.
 func NoSession(v *state.View, c state.Class) string {
 	if v.Paused() {
 		return "the mesh was recovered or restored and is paused until 'coflux resume'"
@@ -151,7 +161,7 @@ func NoSession(v *state.View, c state.Class) string {
 	if node != "" && nodeGone(v, c.Workspace, node) {
 		return "it was to run on the node of its caller (same_node=True), and that is gone"
 	}
-	only := onlyThere(c.Requires)
+	only := sameNodeSuffix(c.Requires)
 	c.Requires = tags
 	if reason := noSession(v, c, node); reason != "" {
 		return reason + only
@@ -183,9 +193,9 @@ func noSession(v *state.View, c state.Class, node string) string {
 	case len(fitting) > 0 && (len(able) == 0 || tooSmall(fitting, c, what) == ""):
 		return tooSmall(fitting, c, what)
 	case len(serving) == 0 && len(stopping) > 0:
-		return "the only nodes that serve " + what + " " + leaving(stopping)
+		return "the only nodes that serve " + what + " " + drainingReason(stopping)
 	case len(able) > 0:
-		return "the only nodes that can run " + what + " " + leaving(able)
+		return "the only nodes that can run " + what + " " + drainingReason(able)
 	case len(serving) == 0 && c.Code != "" && known:
 		return what + " is not in version " + versionText(v, c)
 	case len(serving) == 0 && c.Code != "":
@@ -204,7 +214,8 @@ func noSession(v *state.View, c state.Class, node string) string {
 	return "the nodes that serve " + what + " and provide " + tagsText(required) + " accept only work that requires other tags too (--accepts)"
 }
 
-// lacking says what the target of a class needs that none of the nodes has which serve it; "" if one has it all.
+// lacking describes the requirement of a class's target that none of the serving nodes meets. It
+// returns "" if one node meets them all.
 func lacking(v *state.View, serving []*state.Session, c state.Class, what string) string {
 	if len(serving) == 0 {
 		return ""
@@ -214,7 +225,7 @@ func lacking(v *state.View, serving []*state.Session, c state.Class, what string
 	for _, r := range required {
 		lacks := func(s *state.Session) bool { return !provides(s, r) }
 		if !slices.ContainsFunc(serving, func(s *state.Session) bool { return !lacks(s) }) {
-			return "no node that serves " + what + " provides " + tagText(called(v, r)) + provided(serving, r.Name)
+			return "no node that serves " + what + " provides " + tagText(withNodeNames(v, r)) + providedTagsSuffix(serving, r.Name)
 		}
 		providing = slices.DeleteFunc(providing, lacks)
 	}
@@ -224,7 +235,8 @@ func lacking(v *state.View, serving []*state.Session, c state.Class, what string
 	return tooSmall(providing, c, what)
 }
 
-// slots names the nodes that could take an execution and what runs there, and counts what comes before it.
+// slots describes the nodes that could run an execution, returns the executions running there, and
+// counts those queued ahead of it.
 func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead int) {
 	var names, silent []string
 	var able []*state.Session
@@ -239,16 +251,16 @@ func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead 
 		}
 	}
 	if len(names) == 0 {
-		return "the nodes that could take it are out of contact: " + strings.Join(silent, ", ") + onlyThere(e.Requires), nil, 0
+		return "the nodes that could take it are out of contact: " + strings.Join(silent, ", ") + sameNodeSuffix(e.Requires), nil, 0
 	}
 	slices.Sort(names)
-	return "it starts when a slot is free on " + strings.Join(slices.Compact(names), " or ") + onlyThere(e.Requires), y.running(able), y.ahead(e, able)
+	return "it starts when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(able), y.ahead(e, able)
 }
 
-// hasRoom tells whether a session has the resources for an execution now.
+// hasRoom reports whether a session has the resources for an execution now.
 func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if y.stock == nil {
-		y.stock = newRooms(y.view, y.view.Time())
+		y.stock = newCapacity(y.view, y.view.Time())
 	}
 	needs, wants := needsOf(s)[e.Class().Untagged()], y.demand(e)
 	if _, ok := y.stock.room(s, needs); !ok || y.stock.fits(s, needs, wants) {
@@ -258,8 +270,9 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	return last != nil && last.ID == s.ID
 }
 
-// taken says that an execution waits for resources which others have, and what these hold; "" if some session has room for it.
-func (y *Why) taken(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
+// resourcesInUse describes the resources that an execution waits for because others hold them, and
+// returns a predicate that matches those holds. The reason is "" if some session has room.
+func (y *Why) resourcesInUse(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
 	var parts []string
 	needed, short := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)
@@ -279,26 +292,27 @@ func (y *Why) taken(e *state.Execution) (reason string, holds func(*state.Hold) 
 				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.AmountText(name, used), of, s.NodeName))
 			}
 		}
-		needed = amountsText(needs, short[s.ID])
+		needed = formatAmounts(needs, short[s.ID])
 	}
 	if len(parts) == 0 {
 		return y.shortOfMemory(e)
 	}
-	return fmt.Sprintf("it needs %s, and others use %s%s", needed, strings.Join(parts, ", "), onlyThere(e.Requires)), func(h *state.Hold) bool {
+	return fmt.Sprintf("it needs %s, and others use %s%s", needed, strings.Join(parts, ", "), sameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
 		return slices.ContainsFunc(short[h.Session], func(name string) bool { return h.Uses[name] > 0 })
 	}
 }
 
-// nameOfTarget is "the workflow shop/report".
+// nameOfTarget returns a description such as "the workflow shop/report".
 func nameOfTarget(c state.Class) string {
 	return fmt.Sprintf("the %s %s/%s", c.Type, c.Module, c.Target)
 }
 
-// maxProvided is how many tags a sentence lists at most.
+// maxProvided is the maximum number of tags listed in a message.
 const maxProvided = 10
 
-// provided goes on with the tags that the sessions do provide, as one may be meant; those with names of nodes only if such a name was wanted.
-func provided(serving []*state.Session, wanted string) string {
+// providedTagsSuffix returns a message suffix that lists the tags that the sessions do provide,
+// since one of them may have been intended. Node tags are listed only if a node tag was wanted.
+func providedTagsSuffix(serving []*state.Session, wanted string) string {
 	all := map[string]bool{}
 	for _, s := range serving {
 		for name, values := range s.Provides {
@@ -319,8 +333,8 @@ func provided(serving []*state.Session, wanted string) string {
 	return "; there is " + strings.Join(texts, ", ")
 }
 
-// called gives a requirement with the names of nodes instead of their ids.
-func called(v *state.View, r state.Requirement) state.Requirement {
+// withNodeNames returns a requirement with node names in place of node IDs.
+func withNodeNames(v *state.View, r state.Requirement) state.Requirement {
 	if r.Name == "node" {
 		r.Values = slices.Clone(r.Values)
 		for i, id := range r.Values {

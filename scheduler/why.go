@@ -9,38 +9,40 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Why says what executions wait for and what would free them. It is made for one state, which any node has, and asks once for all that
-// can run on the same sessions.
+// Why explains what executions are waiting for and what would unblock them. It is valid for a
+// single state, which any node has, and caches its answers for executions that can run on the same
+// sessions.
 type Why struct {
-	view    *state.View
-	limits  *Limits
-	stock   *rooms
-	classes map[state.Class]string
-	started map[nameOf]string // when what waits for a rate starts
-	crowded map[crowd]string  // which resources others use, for those that classes does not hold up
+	view      *state.View
+	limits    *Limits
+	stock     *capacity
+	classes   map[state.Class]string
+	started   map[limitKey]string      // start times of executions waiting for a rate limit
+	contended map[contentionKey]string // resource contention, for executions that classes does not block
 }
 
-// crowd are the executions that wait for the same resources.
-type crowd struct {
+// contentionKey identifies the executions that wait for the same resources.
+type contentionKey struct {
 	class state.Class
-	appetite
+	demandKind
 }
 
-// NewWhy looks at a state.
+// NewWhy returns a Why for the state v.
 func NewWhy(v *state.View) *Why {
-	return &Why{view: v, classes: map[state.Class]string{}, started: map[nameOf]string{}, crowded: map[crowd]string{}}
+	return &Why{view: v, classes: map[state.Class]string{}, started: map[limitKey]string{}, contended: map[contentionKey]string{}}
 }
 
-// Queued says why a queued execution cannot start, however many slots were free; "" if it only waits for a slot.
+// Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
+// is only waiting for a slot.
 func (y *Why) Queued(e *state.Execution) string {
 	if reason, _ := y.queued(e); reason != "" {
 		return reason
 	}
-	c := crowd{e.Class(), y.demand(e).appetite}
-	if _, known := y.crowded[c]; !known {
-		y.crowded[c], _ = y.taken(e)
+	c := contentionKey{e.Class(), y.demand(e).demandKind}
+	if _, known := y.contended[c]; !known {
+		y.contended[c], _ = y.resourcesInUse(e)
 	}
-	return y.crowded[c]
+	return y.contended[c]
 }
 
 func (y *Why) queued(e *state.Execution) (reason, name string) {
@@ -49,25 +51,26 @@ func (y *Why) queued(e *state.Execution) (reason, name string) {
 	if _, known := y.classes[c]; !known {
 		y.classes[c] = y.ofClass(c)
 	}
-	if reason := y.classes[c]; reason != "" && !y.finishes(e) {
+	if reason := y.classes[c]; reason != "" && !y.runsDuringDrain(e) {
 		return reason, ""
 	}
 	if y.limits == nil {
 		y.limits = NewLimits(y.view, y.view.Time())
 	}
-	if name := y.limits.behind(e.Workspace, y.limits.Of(e)); name != "" {
+	if name := y.limits.firstFull(e.Workspace, y.limits.Of(e)); name != "" {
 		return y.full(e.Workspace, name)
 	}
-	return y.before(e), ""
+	return y.earlierAttemptAlive(e), ""
 }
 
-// full says why nothing that needs a name starts. held is the name if something that runs has to end first.
+// full returns the reason why the named limit lets nothing start. held is the name if a running
+// execution must end first.
 func (y *Why) full(workspace, name string) (reason, held string) {
 	b := y.limits.Bound(workspace, name)
 	switch {
 	case b.Most == 0:
 		return fmt.Sprintf("the limit of '%s' was set to 0, so nothing that needs it starts until 'coflux concurrency set' or 'clear' changes that", name), name
-	case y.limits.running[nameOf{workspace, name}] >= b.Most:
+	case y.limits.running[limitKey{workspace, name}] >= b.Most:
 		return fmt.Sprintf("the limit of '%s' is full: at most %d that need it run at once ('coflux concurrency set' changes that)", name, b.Most), name
 	}
 	n, _, per := periodOf(b.Rate)
@@ -78,13 +81,13 @@ func (y *Why) full(workspace, name string) (reason, held string) {
 		name, b.Rate.Count, per, y.starts(workspace, name)), ""
 }
 
-// finishes tells whether a node takes an execution although it is being stopped.
-func (y *Why) finishes(e *state.Execution) bool {
+// runsDuringDrain reports whether a node accepts an execution even though it is stopping.
+func (y *Why) runsDuringDrain(e *state.Execution) bool {
 	w := y.view.Workspace(e.Workspace)
 	return w != nil && w.State == state.WorkspaceActive && !y.view.Paused() && lastSession(y.view, e) != nil
 }
 
-// open tells whether a session may take an execution, if it has room.
+// open reports whether a session may accept an execution, given enough capacity.
 func (y *Why) open(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
 		last := lastSession(y.view, e)
@@ -100,8 +103,9 @@ func (y *Why) ofClass(c state.Class) string {
 	return NoSession(y.view, c)
 }
 
-// before says that an earlier attempt may be alive on a node that is out of contact.
-func (y *Why) before(e *state.Execution) string {
+// earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
+// out of contact, or "".
+func (y *Why) earlierAttemptAlive(e *state.Execution) string {
 	for x := range earlier(y.view, e) {
 		if x.Session == "" {
 			continue
@@ -116,33 +120,34 @@ func (y *Why) before(e *state.Execution) string {
 
 // The kinds of causes.
 const (
-	CauseQueued   = "queued"   // nothing can take it, or a limit is full
+	CauseQueued   = "queued"   // no node can run it, or a limit is full
 	CauseSlot     = "slot"     // all slots are taken
-	CauseTime     = "time"     // its time has not come
-	CauseQuestion = "question" // a question without an answer
-	CauseRunning  = "running"  // it is being worked on
+	CauseTime     = "time"     // not due yet
+	CauseQuestion = "question" // an unanswered question
+	CauseRunning  = "running"  // in progress
 )
 
-// Cause is what holds up an execution, or something that it waits for.
+// Cause describes what blocks an execution, or something that it waits for.
 type Cause struct {
 	Kind      string
 	Execution *state.Execution
-	Reason    string // goes on from the name of the execution
-	// Holders are the executions that have what it waits for.
+	Reason    string // continues a sentence that starts with the execution's name
+	// Holders are the executions that hold what it waits for.
 	Holders []string
-	// Forever: all Holders wait for the execution, or for another one that needs the same, so neither it nor they can go on.
+	// Forever reports a deadlock: all Holders wait for the execution, or for another one with the
+	// same need, so none of them can proceed.
 	Forever bool
-	// Others are how many more executions wait for the same.
+	// Others is the number of other executions that wait for the same thing.
 	Others int
-	// Ahead are how many queued executions get a slot before it, at most maxSearch.
+	// Ahead is the number of queued executions that get a slot before it, up to maxSearch.
 	Ahead int
 }
 
-// maxCauses is how many causes are looked for.
+// maxCauses is the maximum number of causes to search for.
 const maxCauses = 20
 
-// Of gives what an execution waits for in the end: it follows calls, arguments, retries and runs that were called. Nothing is
-// given for what is over.
+// Of returns the root causes of an execution's wait. It follows calls, arguments, retries and
+// called runs. It returns nothing for finished work.
 func (y *Why) Of(id state.ExecutionID, now int64) (causes []Cause) {
 	seen, at := map[state.ExecutionID]bool{}, map[string]int{}
 	open := []string{id.String()}
@@ -182,7 +187,8 @@ func (y *Why) Of(id state.ExecutionID, now int64) (causes []Cause) {
 	return causes
 }
 
-// waitsFor gives the executions and questions without outcome that an execution waits for, before its start or now.
+// waitsFor returns the unfinished executions and unanswered questions that an execution waits for,
+// before it starts or while it runs.
 func (y *Why) waitsFor(e *state.Execution) (on, questions []string) {
 	add := func(id string) {
 		if parsed, ok := state.ParseExecutionID(id); ok {
@@ -201,7 +207,7 @@ func (y *Why) waitsFor(e *state.Execution) (on, questions []string) {
 			add(d.On)
 		}
 	}
-	if e.Session != "" && len(on) > 0 { // it waits for its calls one after the other
+	if e.Session != "" && len(on) > 0 { // it waits for its calls one at a time
 		for call := range y.view.Children(e.ID()) {
 			if first := (state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).String(); !slices.Contains(on, first) {
 				add(first)
@@ -214,7 +220,7 @@ func (y *Why) waitsFor(e *state.Execution) (on, questions []string) {
 	return on, questions
 }
 
-// cause says what holds up an execution that waits for no other.
+// cause returns what blocks an execution that waits for no other execution.
 func (y *Why) cause(e *state.Execution, now int64) Cause {
 	c, reads := Cause{Kind: CauseQueued, Execution: e}, y.reads(e)
 	switch {
@@ -239,7 +245,7 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 		reason, name := y.queued(e)
 		holds := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
 		if reason == "" {
-			reason, holds = y.taken(e)
+			reason, holds = y.resourcesInUse(e)
 		}
 		if reason == "" {
 			c.Kind = CauseSlot
@@ -253,7 +259,7 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 	return c
 }
 
-// holders are the executions that have started and hold what another one waits for: the limit called name, or resources.
+// holders returns the started executions that hold what e waits for: the named limit, or resources.
 func (y *Why) holders(e *state.Execution, name string, holds func(*state.Hold) bool) (ids []string, forever bool) {
 	waiting, _ := waitingFor(y.view, e)
 	forever = true
@@ -267,7 +273,8 @@ func (y *Why) holders(e *state.Execution, name string, holds func(*state.Hold) b
 	return ids, forever && len(ids) > 0
 }
 
-// waitsForName tells whether an execution waits, in the end, for one that is queued and needs a name.
+// waitsForName reports whether an execution transitively waits for a queued execution that is
+// subject to the named limit.
 func (y *Why) waitsForName(id state.ExecutionID, name string) bool {
 	seen, open := map[string]bool{}, []string{id.String()}
 	for len(open) > 0 && len(seen) < maxSearch {
@@ -288,7 +295,7 @@ func (y *Why) waitsForName(id state.ExecutionID, name string) bool {
 	return false
 }
 
-// blocked tells whether an execution that has started waits for another one.
+// blocked reports whether a started execution is waiting for another one.
 func (y *Why) blocked(id state.ExecutionID) bool {
 	for d := range y.view.Dependencies(id) {
 		if on, ok := state.ParseExecutionID(d.On); ok && Outcome(y.view, on) == nil {
@@ -298,7 +305,7 @@ func (y *Why) blocked(id state.ExecutionID) bool {
 	return false
 }
 
-// running are the executions on some sessions that do not wait for others.
+// running returns the executions on the given sessions that are not waiting for others.
 func (y *Why) running(on []*state.Session) (ids []string) {
 	for _, s := range on {
 		for e := range y.view.Leased(s.ID) {
@@ -310,12 +317,12 @@ func (y *Why) running(on []*state.Session) (ids []string) {
 	return ids
 }
 
-// ahead counts the queued executions whose turn on one of the sessions comes first, up to maxSearch.
+// ahead counts the queued executions that come before e on one of the sessions, up to maxSearch.
 func (y *Why) ahead(e *state.Execution, on []*state.Session) (n int) {
 	turn := func(q *state.Execution) int64 { return q.Turn(y.view.Served(q.Workspace, q.Module, q.Target).At) }
 	mine := turn(e)
 	for c, ok := y.view.ClassFrom(state.QueueOf(e.Workspace)); ok && c.Workspace == e.Workspace; {
-		if c.Behind != "" { // the limit of a name holds them up
+		if c.Behind != "" { // blocked by a named limit
 			c, ok = y.view.ClassFrom(c.Past(""))
 			continue
 		}

@@ -127,7 +127,8 @@ func TestWhyOfAKnot(t *testing.T) {
 	r.check(root, "R:3 is queued", "others 2, forever true")
 }
 
-// Several that hold a name wait for calls that need it: others that only wait for the name learn that it is never free again.
+// Several that hold a name wait for calls that need it: others that only wait for the name learn
+// that it is never free again.
 func TestWhyOfAKnotOfMany(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

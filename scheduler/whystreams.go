@@ -6,7 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// reads gives the streams for whose items an execution waits, or has waited while it runs, as long as more may follow.
+// reads returns the open streams whose items an execution is waiting for, or has waited for while
+// running.
 func (y *Why) reads(e *state.Execution) (open []*state.Stream) {
 	add := func(name string) {
 		if id, ok := state.ParseStreamID(name); ok {
@@ -30,7 +31,7 @@ func (y *Why) stream(s *state.Stream) string {
 	return fmt.Sprintf(" the stream %s (items so far: %d)", s.ID(), y.view.Length(s.ID()))
 }
 
-// writes says which streams an execution still writes that has its result.
+// writes returns a cause for each stream that an execution with a result is still writing.
 func (y *Why) writes(e *state.Execution) (causes []Cause) {
 	for s := range y.view.StreamsOf(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
@@ -41,7 +42,8 @@ func (y *Why) writes(e *state.Execution) (causes []Cause) {
 	return causes
 }
 
-// Writing gives the executions of a run that have their results and still write streams.
+// Writing returns causes for the executions of a run that have their results but are still writing
+// streams.
 func (y *Why) Writing(run string) (causes []Cause) {
 	for e := range y.view.RunExecutions(run, 0) {
 		if e.Result != nil && e.Lease > 0 {

@@ -6,8 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Unmet says for each target of some code what it needs that no node has, a sentence each. Such a target starts when a node with that joins, but the
-// name of the resource or tag may also be misspelt.
+// Unmet returns one sentence for each target of the given code that has a requirement that no node
+// meets. Such a target starts when a suitable node joins, but the name of the resource or tag may
+// also be misspelt.
 func Unmet(v *state.View, workspace, code string) (reasons []string) {
 	known := map[state.Class]bool{}
 	for s := range v.SessionsByWorkspace(workspace) {
@@ -27,7 +28,8 @@ func Unmet(v *state.View, workspace, code string) (reasons []string) {
 	return reasons
 }
 
-// unmet says what a class needs that no node has; "" if one has it, or if no node serves the class at all.
+// unmet describes the requirement of a class that no node meets. It returns "" if a node meets it,
+// or if no node serves the class at all.
 func unmet(v *state.View, c state.Class) string {
 	var serving []*state.Session
 	for s := range v.SessionsByWorkspace(c.Workspace) {
@@ -38,8 +40,9 @@ func unmet(v *state.View, c state.Class) string {
 	return lacking(v, serving, c, nameOfTarget(c))
 }
 
-// Stranded tells whether executions, and all that they wait for, wait only for what no node has. It gives the first of these, and says what that is; nil
-// if something can go on.
+// Stranded determines whether the executions, and everything they wait for, are blocked only by
+// requirements that no node meets. It returns the first such blocked execution and the reason, or
+// nil if anything can make progress.
 func (y *Why) Stranded(ids ...string) (waits *state.Execution, reason string) {
 	seen, open := map[state.ExecutionID]bool{}, slices.Clone(ids)
 	for len(open) > 0 {
@@ -57,7 +60,7 @@ func (y *Why) Stranded(ids ...string) (waits *state.Execution, reason string) {
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == maxSearch {
 			return nil, ""
 		}
-		if why := y.nowhere(e.Class()); why == "" {
+		if why := y.unschedulable(e.Class()); why == "" {
 			return nil, ""
 		} else if waits == nil {
 			waits, reason = e, why
@@ -66,8 +69,9 @@ func (y *Why) Stranded(ids ...string) (waits *state.Execution, reason string) {
 	return waits, reason
 }
 
-// nowhere says why no node can take a class, though its workspace is not paused; "" if one can.
-func (y *Why) nowhere(c state.Class) string {
+// unschedulable returns the reason why no node can run a class although its workspace is not
+// paused, or "" if one can.
+func (y *Why) unschedulable(c state.Class) string {
 	if w := y.view.Workspace(c.Workspace); y.view.Paused() || w != nil && w.State == state.WorkspacePaused {
 		return ""
 	}
@@ -86,5 +90,5 @@ func (y *Why) StrandedRun(s *state.Schedule) (waits *state.Execution, reason str
 	return y.Stranded(state.ExecutionID{Run: s.Runs[len(s.Runs)-1], Step: 1, Attempt: 1}.String())
 }
 
-// waitsSince is when an execution could have started, had there been a node for it.
+// waitsSince returns the time at which an execution could have started, had a node been available.
 func waitsSince(e *state.Execution) int64 { return max(e.CreatedAt, e.ExecuteAfter) }

@@ -28,7 +28,8 @@ func stranding(t *testing.T, overlap string) (r *rig, workspace string, serve fu
 	return r, w, serve
 }
 
-// A typo in what a workflow or its task needs must not hold up the schedule any longer once it is repaired.
+// A typo in what a workflow or its task needs must not hold up the schedule any longer once it is
+// repaired.
 func TestARepairedScheduleStartsAgain(t *testing.T) {
 	t.Parallel()
 	typo := state.Amounts{"cpus": state.One}
@@ -98,7 +99,7 @@ func TestARunThatWaitsForANodeIsToldAsMissed(t *testing.T) {
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", On: []string{AlertMissed}, To: []byte("x")})
 	serve("a", state.Amounts{"cpus": state.One}, nil)
 	r.at("12:10:00")
-	r.wantTold(r.told(patienceForNodes - 1))
+	r.wantTold(r.told(strandedGracePeriod - 1))
 	r.wantTold(r.told(1), "1 missed m/flow s the run of schedule s waits: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
 	r.wantTold(r.told(60_000))
 

@@ -15,20 +15,23 @@ type Workdays struct {
 	// Place is nil if the calendar has no country.
 	Place   *holidays.Place
 	Weekend []time.Weekday
-	// Until is the last date that the calendar knows, "" if it has no end. Ends says that in a sentence, with the remedy.
+	// Until is the last date that the calendar covers, or "" if it has no end. Ends is a message
+	// that states this, with the remedy.
 	Until, Ends string
 
-	// layers have days by their dates. The first one that knows a day decides.
+	// layers map dates to days. The first layer that has a date takes precedence.
 	layers []map[string]Workday
 }
 
-// Workday is what a calendar says about a day. From is "hand", the name of a file or the code of a country.
+// Workday is a calendar's entry for a day. From is its source: "hand", a file name or a country
+// code.
 type Workday struct {
 	Name, From string
 	Working    bool
 }
 
-// NewWorkdays fails if a newer version has set a country that this one does not know.
+// NewWorkdays returns the working days of a calendar. It fails if a newer version has set a country
+// that this version does not support.
 func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 	w := &Workdays{Weekend: []time.Weekday{time.Sunday, time.Saturday}}
 	add := func(from string, days []state.CalendarDay) {
@@ -69,7 +72,7 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 	return w, nil
 }
 
-// Day says what a day is. It is special unless only the day of the week decides.
+// Day returns the entry for a day. special is false if only the day of the week determines it.
 func (w *Workdays) Day(day time.Time) (_ Workday, special bool) {
 	date := day.Format(time.DateOnly)
 	for _, layer := range w.layers {
@@ -87,13 +90,14 @@ func (w *Workdays) working(day time.Time) bool {
 	return found.Working
 }
 
-// Timetable gives the due times of a schedule, with its calendar.
+// Timetable computes the due times of a schedule, using its calendar.
 type Timetable struct {
 	*cron.Timetable
 	days *Workdays // nil without a calendar
 }
 
-// NewTimetable fails with CodeNotFound if the calendar of the plan is missing, and nothing else is wrong.
+// NewTimetable returns the timetable of a plan. It fails with CodeNotFound if the only problem is
+// that the plan's calendar is missing.
 func NewTimetable(v *state.View, p state.Plan) (*Timetable, error) {
 	return timetable(p, v.Calendar(p.Calendar))
 }
@@ -116,7 +120,8 @@ func timetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
 	return t, t.Follow(t.days.working, p.FreeDay)
 }
 
-// ParseTiming checks what a plan says about its due times, without looking for its calendar. The result does not follow that yet.
+// ParseTiming validates the timing of a plan without looking up its calendar. The result does not
+// follow the calendar yet.
 func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 	t, err := cron.Parse(p.Cron, p.Every, p.Zone)
 	switch {
@@ -130,12 +135,13 @@ func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 	return t, t.Follow(nil, p.FreeDay)
 }
 
-// Known tells whether a time lies before the end of the calendar. Later due times are guesses, and start nothing.
+// Known reports whether a time is before the end of the calendar. Later due times are estimates and
+// start no runs.
 func (t *Timetable) Known(at int64) bool {
 	return t.days == nil || t.days.Until == "" || t.Text(at)[:len(time.DateOnly)] <= t.days.Until
 }
 
-// Blocked says in a sentence why the calendar of a schedule lets it start no further run, "" if it does.
+// Blocked returns the reason why a schedule's calendar prevents further runs, or "" if it does not.
 func Blocked(v *state.View, s *state.Schedule) string {
 	if s.Plan.Calendar == "" {
 		return ""

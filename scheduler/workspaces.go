@@ -8,27 +8,29 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// CreateWorkspace makes a workspace of a project.
+// CreateWorkspace creates a workspace in a project.
 type CreateWorkspace struct {
-	// RequestID is a ULID: a repeat with the same one is answered with the same workspace. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID is answered with the same
+	// workspace.
 	RequestID     string
 	Project, Name string
-	// Base is the id of the workspace that it inherits from, "" for none.
+	// Base is the ID of the workspace to inherit from, or "" for none.
 	Base string
-	// Ensure answers with the workspace that has the name instead of refusing.
+	// Ensure returns an existing workspace with the same name instead of refusing.
 	Ensure bool
-	// Seed makes none where one of the name was archived: what a node makes sure of by itself is not to bring it back.
+	// Seed skips creation if a workspace with the name was archived, so that a node's automatic
+	// setup does not bring it back.
 	Seed bool
 }
 
-// workspaceName is one or more segments between slashes.
+// workspaceName matches one or more segments separated by slashes.
 var workspaceName = regexp.MustCompile(`^[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*$`)
 
-// ValidWorkspace tells whether a workspace may have the name.
+// ValidWorkspace reports whether name is a valid workspace name.
 func ValidWorkspace(name string) bool { return len(name) <= 200 && workspaceName.MatchString(name) }
 
 func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
-	if id, err := d.repeated(r.RequestID); id != "" || err != nil {
+	if id, err := d.previousAnswer(r.RequestID); id != "" || err != nil {
 		return Answer{WorkspaceID: id}, err
 	}
 	if w := d.WorkspaceByName(r.Project, r.Name); w != nil {
@@ -44,11 +46,11 @@ func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	d.noted(r.RequestID, w.ID)
+	d.storeAnswer(r.RequestID, w.ID)
 	return Answer{WorkspaceID: w.ID}, nil
 }
 
-// everNamed tells whether a workspace of the project, archived or not, has the name.
+// everNamed reports whether any workspace of the project, archived or not, has the name.
 func (d *decision) everNamed(project, name string) bool {
 	for w := range d.AllWorkspaces(project) {
 		if w.Name == name {
@@ -87,7 +89,7 @@ func nameInvalid() *Error {
 		Details: map[string]string{"name": "invalid"}}
 }
 
-// checkBase says why a workspace cannot inherit from base.
+// checkBase returns an error if w cannot inherit from base.
 func (d *decision) checkBase(w *state.Workspace, base string) error {
 	if base == "" {
 		return nil
@@ -105,7 +107,8 @@ func (d *decision) checkBase(w *state.Workspace, base string) error {
 	return &Error{Code: CodeBadRequest, Message: message, Details: map[string]string{"baseId": "invalid"}}
 }
 
-// workspace gives a workspace that is not archived: for all else the others do not exist any more.
+// workspace returns a workspace that is not archived. An archived workspace is treated as
+// nonexistent.
 func (d *decision) workspace(id string) (*state.Workspace, error) {
 	if w := d.Workspace(id); w != nil && w.Live() {
 		return w, nil
@@ -113,7 +116,8 @@ func (d *decision) workspace(id string) (*state.Workspace, error) {
 	return nil, refuse(CodeNotFound, "workspace %s does not exist", id)
 }
 
-// Visible gives an execution as seen from a workspace: nil for one that is unknown or belongs to another project.
+// Visible returns an execution as seen from a workspace, or nil if it is unknown or belongs to
+// another project.
 func Visible(v *state.View, workspace, execution string) *state.Execution {
 	id, ok := state.ParseExecutionID(execution)
 	if !ok {
@@ -126,25 +130,26 @@ func Visible(v *state.View, workspace, execution string) *state.Execution {
 	return e
 }
 
-// repeated gives what a request that may come without an id was answered with before; "" when it is new.
-func (d *decision) repeated(requestID string) (answer string, err error) {
+// previousAnswer returns the stored answer to a request whose ID is optional, or "" if the request
+// is new.
+func (d *decision) previousAnswer(requestID string) (answer string, err error) {
 	if requestID == "" {
 		return "", nil
 	}
 	return d.seen(requestID)
 }
 
-// noted keeps the answer to such a request.
-func (d *decision) noted(requestID, answer string) {
+// storeAnswer stores the answer to a request whose ID is optional.
+func (d *decision) storeAnswer(requestID, answer string) {
 	if requestID != "" {
 		d.remember(requestID, answer)
 	}
 }
 
-// change decides a change of a workspace: once for each request id, so that one that arrives again, however late, does
-// not undo what came after it. A change to what is so already is accepted.
-func (d *decision) change(requestID, id string, how func(*state.Workspace) error) (Answer, error) {
-	if known, err := d.repeated(requestID); known != "" || err != nil {
+// changeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however
+// late, does not undo later changes. A change that has no effect is accepted.
+func (d *decision) changeWorkspace(requestID, id string, apply func(*state.Workspace) error) (Answer, error) {
+	if known, err := d.previousAnswer(requestID); known != "" || err != nil {
 		return Answer{WorkspaceID: known}, err
 	}
 	old, err := d.workspace(id)
@@ -152,27 +157,27 @@ func (d *decision) change(requestID, id string, how func(*state.Workspace) error
 		return Answer{}, err
 	}
 	w := *old
-	if err := how(&w); err != nil {
+	if err := apply(&w); err != nil {
 		return Answer{}, err
 	}
 	d.Put(&w)
-	d.noted(requestID, w.ID)
+	d.storeAnswer(requestID, w.ID)
 	return Answer{WorkspaceID: w.ID}, nil
 }
 
-// UpdateWorkspace changes a workspace's name or what it inherits from.
+// UpdateWorkspace changes a workspace's name or base.
 type UpdateWorkspace struct {
-	// RequestID is a ULID: a repeat with the same one changes nothing. May be empty.
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID string
 	Workspace string
-	Name      string // "" = as it is
-	// Rebase takes Base over, "" for none; otherwise the base stays.
+	Name      string // "" leaves it unchanged
+	// Rebase sets the base to Base, which is "" for none. Otherwise the base is unchanged.
 	Rebase bool
 	Base   string
 }
 
 func (r *UpdateWorkspace) decide(d *decision) (Answer, error) {
-	return d.change(r.RequestID, r.Workspace, func(w *state.Workspace) error {
+	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if r.Name != "" {
 			if !ValidWorkspace(r.Name) {
 				return nameInvalid()
@@ -192,13 +197,14 @@ func (r *UpdateWorkspace) decide(d *decision) (Answer, error) {
 	})
 }
 
-// PauseWorkspace stops the placement of executions in a workspace. What runs goes on and may call, and timers go on.
+// PauseWorkspace stops the placement of executions in a workspace. Running executions continue and
+// may make calls, and timers keep running.
 type PauseWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
 func (r *PauseWorkspace) decide(d *decision) (Answer, error) {
-	return d.change(r.RequestID, r.Workspace, func(w *state.Workspace) error {
+	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if w.State != state.WorkspacePaused {
 			w.State, w.PausedAt, w.PausedBy = state.WorkspacePaused, d.now, d.author()
 		}
@@ -206,26 +212,27 @@ func (r *PauseWorkspace) decide(d *decision) (Answer, error) {
 	})
 }
 
-// ResumeWorkspace ends a pause.
+// ResumeWorkspace resumes a paused workspace.
 type ResumeWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
 func (r *ResumeWorkspace) decide(d *decision) (Answer, error) {
-	return d.change(r.RequestID, r.Workspace, func(w *state.Workspace) error {
+	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		w.State, w.PausedAt, w.PausedBy = state.WorkspaceActive, 0, ""
 		return nil
 	})
 }
 
-// ArchiveWorkspace ends a workspace for ever. Its sessions are lost from this entry on, nothing is accepted for it any
-// more; a sweep abandons what runs in it and cancels what waits.
+// ArchiveWorkspace archives a workspace permanently. From this log entry on, its sessions are lost
+// and no requests are accepted for it. A sweep abandons its running executions and cancels the
+// waiting ones.
 type ArchiveWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
 func (r *ArchiveWorkspace) decide(d *decision) (Answer, error) {
-	return d.change(r.RequestID, r.Workspace, func(w *state.Workspace) error {
+	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		for other := range d.BasedOn(w.ID) {
 			return &Error{Code: CodeBadRequest, Message: "workspace " + other.Name + " is based on this one",
 				Hint: "archive it first, or give it another base", Details: map[string]string{"workspaceId": "has_dependencies"}}
@@ -237,9 +244,10 @@ func (r *ArchiveWorkspace) decide(d *decision) (Answer, error) {
 	})
 }
 
-// sweepWorkspace loses the sessions of an archived workspace, so that their processes end, forgets its manifests, alerts, secrets, limits, schedules and
-// deployments, then ends what is left unfinished: what was given to a session is abandoned, the rest cancelled. Nothing is added meanwhile, as nothing is
-// accepted for an archived workspace.
+// sweepWorkspace cleans up an archived workspace. It marks its sessions as lost, so that their
+// processes end; deletes its manifests, alerts, secrets, limits, schedules and deployments; then
+// abandons unfinished executions that were assigned to a session and cancels the rest. Nothing is
+// added meanwhile, because no requests are accepted for an archived workspace.
 func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done bool) {
 	for session := range d.SessionsByWorkspace(s.Subject) {
 		if session.State == state.SessionLost {
@@ -265,11 +273,11 @@ func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done boo
 		if used == limit {
 			return used, false
 		}
-		d.forget(a)
+		d.removeAlert(a)
 		used++
 	}
 	for _, rows := range []iter.Seq[state.Row]{anyRows(d.Secrets(s.Subject)), anyRows(d.Limits(s.Subject)), anyRows(d.Schedules(s.Subject)), anyRows(d.Releases(s.Subject)),
-		anyRows(d.Webhooks(s.Subject)), anyRows(d.Triggers(s.Subject)), anyRows(d.AllArrivals(s.Subject)),
+		anyRows(d.Webhooks(s.Subject)), anyRows(d.Triggers(s.Subject)), anyRows(d.AllTriggerEvents(s.Subject)),
 		anyRows(d.AllServed(s.Subject)), anyRows(d.Deployments(s.Subject)), anyRows(d.Gates(s.Subject))} {
 		for row := range rows {
 			if used == limit {
@@ -293,7 +301,8 @@ func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done boo
 	return used, true
 }
 
-// anyRows gives rows of one table as rows of any, so that those of several tables can stand in one list.
+// anyRows converts a sequence of one table's rows to a sequence of state.Row, so that several
+// tables fit in one list.
 func anyRows[T state.Row](rows iter.Seq[T]) iter.Seq[state.Row] {
 	return func(yield func(state.Row) bool) {
 		for row := range rows {

@@ -182,7 +182,8 @@ func TestWorkspaceArchiveIsSwept(t *testing.T) {
 	}
 }
 
-// A step may be run again where its results are inherited; the two workspaces do not disturb each other.
+// A step may be run again where its results are inherited; the two workspaces do not disturb each
+// other.
 func TestRerunInADerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

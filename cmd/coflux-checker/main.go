@@ -1,4 +1,4 @@
-// Command coflux-checker decides from recorded histories whether the mesh kept its promises.
+// Command coflux-checker checks recorded histories for violations of the mesh's invariants.
 package main
 
 import (
@@ -46,7 +46,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return print(stdout, checker.Check(history))
 }
 
-// print writes the table and gives the exit status.
+// print writes the table of verdicts and returns the exit status.
 func print(w io.Writer, verdicts []checker.Verdict) int {
 	status := 0
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

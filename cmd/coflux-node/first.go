@@ -20,9 +20,9 @@ var hello []byte
 
 const helloFile = "hello_coflux.py"
 
-// firstTime tells whether somebody has typed the program's name to see what it does: there is a terminal, and there are no settings and no
-// state of an earlier start.
-func firstTime(args, environment []string, terminal bool) bool {
+// isFirstRun reports whether the program appears to have been started just to try it: on a
+// terminal, with no settings and no state from an earlier start.
+func isFirstRun(args, environment []string, terminal bool) bool {
 	if len(args) > 0 || !terminal {
 		return false
 	}
@@ -35,8 +35,9 @@ func firstTime(args, environment []string, terminal bool) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// tryIt becomes 'coflux dev', which runs three nodes here until Ctrl-C. It returns if that program is not beside this one.
-func tryIt() {
+// execDevMesh replaces this process with 'coflux dev', which runs three local nodes until Ctrl-C.
+// It returns if coflux is not in the same directory as this program.
+func execDevMesh() {
 	program, err := os.Executable()
 	if err != nil {
 		return
@@ -53,7 +54,7 @@ func tryIt() {
 	}
 	fmt.Println("Three nodes for a try. 'coflux-node --help' explains how to start a real one.")
 	args := []string{"coflux", "dev", "--nodes", "3", "--repo", strings.TrimSuffix(helloFile, ".py")}
-	_ = syscall.Exec(program, args, os.Environ()) // returns only if it fails: then this is an ordinary node
+	_ = syscall.Exec(program, args, os.Environ()) // returns only on failure; then run as an ordinary node
 }
 
 func isTerminal() bool {

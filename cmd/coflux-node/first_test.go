@@ -26,7 +26,7 @@ func TestFirstTime(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := firstTime(tt.args, tt.environment, tt.terminal); got != tt.want {
+		if got := isFirstRun(tt.args, tt.environment, tt.terminal); got != tt.want {
 			t.Errorf("%s: %t", tt.what, got)
 		}
 	}

@@ -12,8 +12,8 @@ func main() {
 	if supervisor.Main() {
 		return
 	}
-	if firstTime(os.Args[1:], os.Environ(), isTerminal()) {
-		tryIt()
+	if isFirstRun(os.Args[1:], os.Environ(), isTerminal()) {
+		execDevMesh()
 	}
 	os.Exit(daemon.Main("coflux-node", os.Args[1:], os.LookupEnv, os.Stdout, os.Stderr))
 }

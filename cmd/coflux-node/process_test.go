@@ -50,7 +50,8 @@ func start(t *testing.T, dir string, more ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestSignalsEndANode stops a node twice, each way once; the state of the first is found by the second.
+// TestSignalsEndANode stops a node twice, each way once; the state of the first is found by the
+// second.
 func TestSignalsEndANode(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -65,7 +66,8 @@ func TestSignalsEndANode(t *testing.T) {
 	}
 }
 
-// A node that starts for the first time does not warn of its own election, and says where its page is.
+// A node that starts for the first time does not warn of its own election, and says where its page
+// is.
 func TestTheFirstLinesAreForAPerson(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
@@ -119,7 +121,8 @@ func TestDamageHasItsOwnStatus(t *testing.T) {
 	}
 }
 
-// A new node that can serve nothing ends with the reason. With --reload it waits for a repair, and a member of a mesh stays up.
+// A new node that can serve nothing ends with the reason. With --reload it waits for a repair, and
+// a member of a mesh stays up.
 func TestModulesThatCannotBeImported(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

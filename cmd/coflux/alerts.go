@@ -33,7 +33,7 @@ Addresses: https://... receives JSON; Slack, Teams and Discord are recognised, o
 smtp:// and smtps:// send mail; workflow:MODULE/NAME runs a workflow with the notice, and command:TEXT a
 shell command that gets it as its input, on a node that serves coflux.shell. '--to -' reads the address from stdin.`
 
-// alertsCreateOptions make an alert.
+// alertsCreateOptions implements 'coflux alerts create'.
 type alertsCreateOptions struct {
 	alertScope
 	to, workflow string
@@ -70,10 +70,10 @@ func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) er
 	if err != nil {
 		return err
 	}
-	return a.changedAlert("Created", args[0])
+	return a.printAlertChange("Created", args[0])
 }
 
-// alertScope says whether an alert belongs to the workspace or to all of them.
+// alertScope selects whether an alert belongs to the current workspace or to all workspaces.
 type alertScope struct{ everywhere bool }
 
 func (o *alertScope) AddFlags(f *pflag.FlagSet) {
@@ -88,11 +88,11 @@ func (o *alertScope) find(ctx context.Context, a *app) (*client.Client, string, 
 	return a.workspace(ctx)
 }
 
-func (a *app) changedAlert(did, name string) error {
-	return a.report(map[string]string{"name": name}, "%s alert '%s'.\n", did, printable(name))
+func (a *app) printAlertChange(verb, name string) error {
+	return a.report(map[string]string{"name": name}, "%s alert '%s'.\n", verb, printable(name))
 }
 
-// alertsDeleteOptions delete an alert.
+// alertsDeleteOptions implements 'coflux alerts delete'.
 type alertsDeleteOptions struct{ alertScope }
 
 func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) error {
@@ -109,10 +109,11 @@ func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) er
 	if err != nil {
 		return err
 	}
-	return a.changedAlert("Deleted", args[0])
+	return a.printAlertChange("Deleted", args[0])
 }
 
-// isEverywhere tells whether an alert that was not found in a workspace is one of all workspaces, which 'coflux alerts list' shows, too.
+// isEverywhere reports whether an alert that was not found in a workspace exists as an alert for
+// all workspaces, which 'coflux alerts list' also shows.
 func isEverywhere(ctx context.Context, c *client.Client, workspace, name string, err error) bool {
 	if workspace == "" || !client.IsCode(err, client.CodeNotFound) {
 		return false
@@ -121,10 +122,11 @@ func isEverywhere(ctx context.Context, c *client.Client, workspace, name string,
 	return err == nil && slices.ContainsFunc(doc.Value, func(a client.Alert) bool { return a.WorkspaceID == nil && a.Name == name })
 }
 
-// testPatience is how long a test waits for its delivery. A node gives an attempt up after 15 seconds.
-const testPatience = 20 * time.Second
+// alertTestTimeout is how long a test waits for its delivery. A node's delivery attempt times out
+// after 15 seconds.
+const alertTestTimeout = 20 * time.Second
 
-// alertsTestOptions send a test.
+// alertsTestOptions implements 'coflux alerts test'.
 type alertsTestOptions struct{ alertScope }
 
 func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) error {
@@ -132,11 +134,11 @@ func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, testPatience+wait.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, alertTestTimeout+wait.RequestTimeout)
 	defer cancel()
-	tested, err := c.TestAlert(ctx, workspace, args[0], testPatience)
+	tested, err := c.TestAlert(ctx, workspace, args[0], alertTestTimeout)
 	if isEverywhere(ctx, c, workspace, args[0], err) {
-		tested, err = c.TestAlert(ctx, "", args[0], testPatience)
+		tested, err = c.TestAlert(ctx, "", args[0], alertTestTimeout)
 	}
 	if err != nil {
 		return err
@@ -159,7 +161,8 @@ func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) erro
 	return err
 }
 
-// alertsListOptions list the alerts of the workspace, and those of all workspaces.
+// alertsListOptions implements 'coflux alerts list', which lists the workspace's alerts and the
+// alerts for all workspaces.
 type alertsListOptions struct{ everywhere bool }
 
 func (o *alertsListOptions) AddFlags(f *pflag.FlagSet) {

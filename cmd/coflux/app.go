@@ -22,31 +22,32 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// app is what a command runs with: its streams, its surroundings and the resolved global settings.
+// app holds what a command needs to run: its I/O streams, its environment and the resolved global
+// settings.
 type app struct {
 	stdout, stderr       io.Writer
 	stdoutTTY, stderrTTY bool
 	size                 func() (width, height int)
 	env                  func(string) (string, bool)
 	now                  func() time.Time
-	readLine             func() (string, error) // gives what is typed from now on; nil if nothing can be typed
+	readLine             func() (string, error) // returns input typed from now on; nil if there is no interactive input
 	stdin                io.Reader
-	password             func(context.Context) ([]byte, error) // asks for a line that is not shown; nil if stdin is no terminal
+	password             func(context.Context) ([]byte, error) // reads a line without echo; nil if stdin is not a terminal
 	opts                 globalOptions
 	file                 fileSettings
 	saved                savedContexts
-	asked                *client.Client // of the nodes that the settings name; nil before it is needed
-	paused               string         // says that the workspace is paused, "" if it is not
+	activeClient         *client.Client // client for the configured nodes; nil until needed
+	paused               string         // message that the workspace is paused; "" if it is not
 }
 
-// styled tells whether what is printed has colours. NO_COLOR turns them off (https://no-color.org).
+// styled reports whether output is colored. NO_COLOR disables color (https://no-color.org).
 func (a *app) styled() bool { return a.stdoutTTY && a.getenv("NO_COLOR") == "" }
 
 func (a *app) newScreen() *term.Screen {
 	return &term.Screen{Out: a.stdout, Size: a.size, Plain: !a.styled()}
 }
 
-// input is the text on the standard input.
+// input reads standard input as text.
 func (a *app) input() (string, error) {
 	raw, err := io.ReadAll(a.stdin)
 	if err != nil {
@@ -57,7 +58,7 @@ func (a *app) input() (string, error) {
 
 func (a *app) json() bool { return a.opts.output == "json" }
 
-// client returns the client of the nodes that the settings name.
+// client returns a client for the configured nodes.
 func (a *app) client() (*client.Client, error) {
 	bases, token, err := a.nodeURLs(a.opts.host)
 	if err != nil {
@@ -66,8 +67,8 @@ func (a *app) client() (*client.Client, error) {
 	if only := a.saved.workspaceOf(token); only != "" && !a.opts.workspaceSet {
 		a.opts.workspace = only
 	}
-	a.asked = a.newClient(token, bases...)
-	return a.asked, nil
+	a.activeClient = a.newClient(token, bases...)
+	return a.activeClient, nil
 }
 
 func (a *app) newClient(token string, bases ...string) *client.Client {
@@ -84,16 +85,16 @@ func (a *app) newClient(token string, bases ...string) *client.Client {
 		}
 		a.say("no quorum: showing this node's own copy, %s", last)
 	}
-	var silent, told sync.Once
+	var silenceOnce, retryOnce sync.Once
 	c.OnSilence = func() {
-		silent.Do(func() {
+		silenceOnce.Do(func() {
 			a.say("the node at %s has not answered for %s, still waiting; --host names another node", base, client.SilentAfter)
 		})
 	}
 	c.OnRetry = func(err error) {
-		told.Do(func() {
+		retryOnce.Do(func() {
 			text := fmt.Sprintf("not accepted yet, trying again for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
-			if !errors.As(err, new(*client.Error)) { // if no node has ever answered, it is given up soon
+			if !errors.As(err, new(*client.Error)) { // if no node has ever responded, the client gives up soon
 				text = fmt.Sprintf("no answer yet, trying again: %s", clierr.Message(err))
 			}
 			a.say("%s", text)
@@ -102,18 +103,19 @@ func (a *app) newClient(token string, bases ...string) *client.Client {
 	return c
 }
 
-// learn asks for the other nodes, so that a command which lasts goes on when the one that it talks to ends. Nothing waits for the answer,
-// which takes a moment if one of them is silent. Most commands are over before they need it.
-func learn(ctx context.Context, c *client.Client) {
-	asking := *c
+// discoverNodes fetches the list of other nodes in the background, so that a long-running command
+// can fail over if its node stops. Nothing waits for the response, which takes a moment if a node
+// is unresponsive. Most commands finish before they need it.
+func discoverNodes(ctx context.Context, c *client.Client) {
+	clone := *c
 	go func() {
 		if wait.Sleep(ctx, time.Second) == nil {
-			asking.Learn(ctx)
+			clone.Learn(ctx)
 		}
 	}()
 }
 
-// workspace returns a client and the id of the workspace that the settings name.
+// workspace returns a client and the id of the configured workspace.
 func (a *app) workspace(ctx context.Context) (*client.Client, string, error) {
 	c, err := a.client()
 	if err != nil {
@@ -126,7 +128,7 @@ func (a *app) workspace(ctx context.Context) (*client.Client, string, error) {
 	return c, id, err
 }
 
-// noWorkspace refuses the name of a workspace that does not exist.
+// noWorkspace returns the error for a workspace name that does not exist.
 func noWorkspace(ctx context.Context, c *client.Client, text, name string) error {
 	var known []string
 	for _, w := range readWorkspaces(ctx, nil, c, "") {
@@ -135,7 +137,7 @@ func noWorkspace(ctx context.Context, c *client.Client, text, name string) error
 	return didYouMean(notFound(fmt.Sprintf(text, name)), name, known, "'coflux workspaces' lists those that exist; submitting to one creates it")
 }
 
-// workspaceID returns "" if there is no such workspace.
+// workspaceID returns the id of the configured workspace, or "" if it does not exist.
 func (a *app) workspaceID(ctx context.Context, c *client.Client) (string, error) {
 	if a.opts.workspace == "" {
 		return "", errors.New("the workspace's name is empty: set --workspace, COFLUX_WORKSPACE or workspace in the configuration file")
@@ -147,7 +149,7 @@ func (a *app) workspaceID(ctx context.Context, c *client.Client) (string, error)
 	return id, err
 }
 
-// findWorkspace returns the workspace that has the name, with its id, which is "" if there is none.
+// findWorkspace returns the id and details of the named workspace. The id is "" if there is none.
 func findWorkspace(ctx context.Context, c *client.Client, name string) (string, client.Workspace, error) {
 	doc, err := c.Workspaces(ctx)
 	if err != nil {
@@ -161,7 +163,7 @@ func findWorkspace(ctx context.Context, c *client.Client, name string) (string, 
 	return "", client.Workspace{}, nil
 }
 
-// printJSON prints a JSON text with sorted keys and two spaces of indentation; numbers keep their text.
+// printJSON prints JSON with sorted keys and two-space indentation. Numbers are printed verbatim.
 func (a *app) printJSON(raw []byte) error {
 	v, err := decodeDocument(raw)
 	if err != nil {
@@ -199,22 +201,23 @@ func (a *app) printJSONValue(v any) error {
 	return err
 }
 
-// program is how this program was started: a file that the go command has built in passing has no name
-// worth typing.
+// program returns the command that invokes this program. A temporary binary built by the go command
+// has no name worth typing.
 func program() string {
 	switch self, _ := os.Executable(); {
 	case strings.Contains(self, "go-build"):
 		return "go run ./cmd/coflux"
-	case strings.Contains(self, "/archive-v0/"): // the cache of uvx, which is on no other terminal's PATH
+	case strings.Contains(self, "/archive-v0/"): // the uvx cache, which is not on any other terminal's PATH
 		return self
 	}
 	return "coflux"
 }
 
-// program is how to call this program for the node of a client, without what the environment says anyway.
+// program returns the command that invokes this program against the client's node. It omits --host
+// if the environment already selects that node.
 func (a *app) program(c *client.Client) string {
-	usual, _, err := a.nodeURLs(cmp.Or(a.getenv("COFLUX_HOST"), a.file.Host, a.saved.host()))
-	if err == nil && strings.Replace(usual[0], "//localhost:", "//127.0.0.1:", 1) == strings.Replace(c.Base, "//localhost:", "//127.0.0.1:", 1) {
+	defaults, _, err := a.nodeURLs(cmp.Or(a.getenv("COFLUX_HOST"), a.file.Host, a.saved.host()))
+	if err == nil && strings.Replace(defaults[0], "//localhost:", "//127.0.0.1:", 1) == strings.Replace(c.Base, "//localhost:", "//127.0.0.1:", 1) {
 		return program()
 	}
 	return program() + " --host " + strings.TrimPrefix(c.Base, "http://")

@@ -13,10 +13,10 @@ import (
 
 // parseArgument is the JSON text of a value as it is typed on a command line.
 func parseArgument(typed string, p client.Parameter) (string, error) {
-	return schema.Typed(typed, string(p.Schema), typeAnnotation(p))
+	return schema.ParseArgument(typed, string(p.Schema), typeAnnotation(p))
 }
 
-// positionalArguments are the JSON texts of arguments in the order of the parameters.
+// positionalArguments converts command-line arguments to JSON, in parameter order.
 func positionalArguments(given []string, parameters []client.Parameter) ([]string, error) {
 	texts := make([]string, 0, len(given))
 	for i, arg := range given {
@@ -33,7 +33,7 @@ func positionalArguments(given []string, parameters []client.Parameter) ([]strin
 	return texts, nil
 }
 
-// namedArguments are the JSON texts of NAME=VALUE.
+// namedArguments converts NAME=VALUE arguments to JSON, keyed by name.
 func namedArguments(given []string, parameters []client.Parameter) (map[string]string, error) {
 	byName := map[string]client.Parameter{}
 	for _, p := range parameters {
@@ -73,7 +73,7 @@ func typeAnnotation(p client.Parameter) string {
 	return *p.Annotation
 }
 
-// notJSON is the refusal that the node would give.
+// notJSON returns the error that the node would return for an argument that is not JSON.
 func notJSON(what, field, typed string, why error) error {
 	details, err := json.Marshal(map[string]string{field: "not_json"})
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A parameter with a schema gets the first meaning of the typed text that fits. What does not fit is left to the node's refusal.
+// A parameter with a schema gets the first meaning of the typed text that fits. What does not fit
+// is left to the node's refusal.
 func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ schema, typed, want string }{ // "" = refused
@@ -29,7 +30,8 @@ func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 	}
 }
 
-// Arguments are the same by position and by name: JSON or text, and text alone for a parameter that is a str.
+// Arguments are the same by position and by name: JSON or text, and text alone for a parameter that
+// is a str.
 func TestTypedArguments(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ annotation, typed, want string }{ // "" = refused
@@ -58,11 +60,11 @@ func TestArgumentsByNameNeedAFlag(t *testing.T) {
 	parameters := []client.Parameter{{Name: "shops"}}
 	for typed, want := range map[string]string{"shops=3": "to give an argument by its name, write --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
 		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "it is f(shops)"}
-		if got := hintFor(byName(refusal, []string{typed}, nil, parameters)); got != want {
+		if got := hintFor(withArgumentHint(refusal, []string{typed}, nil, parameters)); got != want {
 			t.Errorf("%s: %q, want %q", typed, got, want)
 		}
 	}
-	if err := byName(nil, []string{"shops=3"}, nil, parameters); err != nil {
+	if err := withArgumentHint(nil, []string{"shops=3"}, nil, parameters); err != nil {
 		t.Error(err)
 	}
 }

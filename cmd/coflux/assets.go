@@ -18,7 +18,7 @@ import (
 
 const matchUsage = "only the files whose path fits the `GLOB`: * stops at /, ** does not"
 
-// assetsInspectOptions show an asset.
+// assetsInspectOptions implements 'coflux assets inspect'.
 type assetsInspectOptions struct{ match string }
 
 func (o *assetsInspectOptions) AddFlags(f *pflag.FlagSet) {
@@ -50,9 +50,9 @@ func (o *assetsInspectOptions) run(ctx context.Context, a *app, args []string) e
 	return a.table(rows)
 }
 
-// filesText is a number of files for people.
+// filesText formats a file count for display.
 
-// readAsset reads an asset and gives the paths in it that fit the pattern.
+// readAsset fetches an asset and returns it with the paths in it that match the pattern.
 func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Document[client.Asset], paths []string, err error) {
 	c, err := a.client()
 	if err != nil {
@@ -66,12 +66,12 @@ func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Docum
 	if err != nil {
 		return doc, nil, err
 	}
-	paths, err = matching(doc.Value.Entries, match)
+	paths, err = matchingPaths(doc.Value.Entries, match)
 	return doc, paths, err
 }
 
-// matching are the paths that fit a pattern, in their order; all for "".
-func matching(entries map[string]client.AssetFile, pattern string) (paths []string, err error) {
+// matchingPaths returns the sorted paths that match pattern. An empty pattern matches all paths.
+func matchingPaths(entries map[string]client.AssetFile, pattern string) (paths []string, err error) {
 	if pattern != "" && !doublestar.ValidatePattern(pattern) {
 		return nil, fmt.Errorf("--match %q is not a pattern: it has *, ?, [abc], {a,b} and **", pattern)
 	}
@@ -83,7 +83,7 @@ func matching(entries map[string]client.AssetFile, pattern string) (paths []stri
 	return paths, nil
 }
 
-// assetsDownloadOptions write the files of an asset.
+// assetsDownloadOptions implements 'coflux assets download'.
 type assetsDownloadOptions struct {
 	to, match string
 	force     bool

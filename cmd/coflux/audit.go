@@ -17,7 +17,7 @@ import (
 const auditHelp = `Each node notes every change that clients make through it, and every request that it refuses because the client may not
 make it: when, who, from where, and what it was about. This command gathers it from all nodes, the oldest first.`
 
-// auditOptions show who did what.
+// auditOptions implements 'coflux audit', which shows the audit log.
 type auditOptions struct {
 	since string
 	who   string

@@ -30,7 +30,7 @@ A range is one of days, with or without - (20260101..20260131), of months (2026-
 'coflux schedules' lists, pauses, resumes and deletes backfills, too.
 `
 
-// backfillOptions run a workflow for each of many values.
+// backfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
 type backfillOptions struct {
 	each, name string
 	atMost     int
@@ -53,7 +53,7 @@ func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error {
-	argument, texts, err := eachValue(o.each)
+	argument, texts, err := parseEach(o.each)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 	if err != nil {
 		return err
 	}
-	parameters, err := registered(ctx, c, workspace, r.Module, r.Target)
+	parameters, err := registeredParameters(ctx, c, workspace, r.Module, r.Target)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 		}
 		values[i] = json.RawMessage(value[argument])
 	}
-	if strings.Contains(o.each, "..") && values[0][0] == '"' { // 08 and 09 are no JSON, so 10 is text, too
+	if strings.Contains(o.each, "..") && values[0][0] == '"' { // 08 and 09 are not valid JSON, so 10 is a string too
 		for i, text := range texts {
 			if values[i][0] != '"' {
 				values[i] = json.RawMessage(quoted(text))
@@ -104,23 +104,24 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 		}
 	}
 	if err := startBackfill(ctx, a, c, r); err != nil || o.noWait {
-		return byName(err, args[1:], append(o.named, argument+"="), parameters)
+		return withArgumentHint(err, args[1:], append(o.named, argument+"="), parameters)
 	}
 	return a.watchBackfill(ctx, c, r)
 }
 
-// startBackfill makes the backfill. If it is there already and over, its failed runs are run again.
+// startBackfill creates the backfill. If it already exists and has finished, its failed runs are
+// rerun.
 func startBackfill(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	submitCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	err := c.CreateSchedule(patient, r)
+	err := c.CreateSchedule(submitCtx, r)
 	if err == nil {
 		a.say("Started backfill '%s'.", r.Name)
 	}
 	if !clierr.AlreadyExists(err) {
 		return err
 	}
-	e, err := backfill(ctx, c, r)
+	e, err := backfillProgress(ctx, c, r)
 	if err != nil || e.Done+len(e.Failed) < e.Total {
 		return err
 	}
@@ -128,12 +129,12 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 		return clierr.WithHint(fmt.Errorf("backfill %s has succeeded already", r.Name), "to run it again, delete it first: coflux schedules delete "+r.Name)
 	}
 	a.say("Running %s again.", human.Count(len(e.Failed), "failed run"))
-	_, err = c.RunSchedule(patient, r.WorkspaceID, r.Name)
+	_, err = c.RunSchedule(submitCtx, r.WorkspaceID, r.Name)
 	return err
 }
 
-// backfill reads how far a backfill is.
-func backfill(ctx context.Context, c *client.Client, r client.ScheduleRequest) (*client.Each, error) {
+// backfillProgress fetches the progress of a backfill.
+func backfillProgress(ctx context.Context, c *client.Client, r client.ScheduleRequest) (*client.Each, error) {
 	doc, err := c.Schedules(ctx, r.WorkspaceID)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get schedules: %w", err)
@@ -150,10 +151,10 @@ func backfill(ctx context.Context, c *client.Client, r client.ScheduleRequest) (
 	return s.Each, nil
 }
 
-// watchBackfill shows how far a backfill is until it is over.
+// watchBackfill prints the progress of a backfill until it finishes.
 func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.ScheduleRequest) error {
 	for last := ""; ; {
-		e, err := backfill(ctx, c, r)
+		e, err := backfillProgress(ctx, c, r)
 		if ctx.Err() != nil {
 			a.say("interrupted: the backfill goes on; 'coflux schedules pause %s' stops it", r.Name)
 			return ctx.Err()
@@ -161,9 +162,9 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 		if err != nil {
 			return err
 		}
-		text, over := formatBackfill(e), e.Done+len(e.Failed) == e.Total
+		text, finished := formatBackfill(e), e.Done+len(e.Failed) == e.Total
 		switch {
-		case a.json() && over:
+		case a.json() && finished:
 			return a.printJSONValue(e)
 		case a.json() || text == last:
 		case a.stdoutTTY:
@@ -171,8 +172,8 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 		default:
 			fmt.Fprintln(a.stdout, text)
 		}
-		if last = text; !over {
-			_ = wait.Sleep(ctx, time.Second) // the end of ctx is seen above
+		if last = text; !finished {
+			_ = wait.Sleep(ctx, time.Second) // cancellation is handled above
 			continue
 		}
 		if a.stdoutTTY {
@@ -197,11 +198,11 @@ func formatBackfill(e *client.Each) string {
 	return text
 }
 
-// padded matches a whole number with zeros before it.
-var padded = regexp.MustCompile(`^-?0\d`)
+// zeroPadded matches an integer with leading zeros.
+var zeroPadded = regexp.MustCompile(`^-?0\d`)
 
-// eachValue reads NAME=VALUES.
-func eachValue(text string) (name string, values []string, err error) {
+// parseEach parses the NAME=VALUES argument of --each.
+func parseEach(text string) (name string, values []string, err error) {
 	name, list, _ := strings.Cut(text, "=")
 	if name == "" || list == "" {
 		return "", nil, errors.New("say with --each for which values the workflow is run, as in --each day=2026-01-01..2026-01-31")
@@ -214,7 +215,7 @@ func eachValue(text string) (name string, values []string, err error) {
 	if first, err := strconv.Atoi(from); err == nil {
 		if last, err := strconv.Atoi(to); err == nil {
 			width := 0
-			if padded.MatchString(from) || padded.MatchString(to) { // as {007..012} in a shell
+			if zeroPadded.MatchString(from) || zeroPadded.MatchString(to) { // like {007..012} in a shell
 				width = max(len(from), len(to))
 			}
 			next = func(i int) (string, bool) { return fmt.Sprintf("%0*d", width, first+i), first+i <= last }
@@ -224,7 +225,7 @@ func eachValue(text string) (name string, values []string, err error) {
 		first, err := time.Parse(layout, from)
 		last, err2 := time.Parse(layout, to)
 		if layout == "20060102" && (first.Year() < 1900 || last.Year() >= 2200) {
-			continue // 10480520 is the number of an order, and no day of the year 1048
+			continue // 10480520 is an order number, not a date in the year 1048
 		}
 		if err == nil && err2 == nil {
 			next = func(i int) (string, bool) {

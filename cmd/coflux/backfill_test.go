@@ -32,7 +32,7 @@ func TestEachValue(t *testing.T) {
 		"":                           "",
 		"order=10480530..10480602":   "order " + orders,
 	} {
-		name, values, err := eachValue(text)
+		name, values, err := parseEach(text)
 		if got := strings.TrimSpace(name + " " + strings.Join(values, " ")); got != want || (err == nil) != (want != "") {
 			t.Errorf("%q gives %q, %v", text, got, err)
 		}

@@ -33,7 +33,7 @@ With --base, it has only what the older backup does not have. To restore it, you
 
 AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials, say how S3 is reached.`
 
-// backupSaveOptions save a mesh.
+// backupSaveOptions implements 'coflux backup save'.
 type backupSaveOptions struct {
 	base    string
 	force   bool
@@ -49,13 +49,13 @@ func (o *backupSaveOptions) AddFlags(f *pflag.FlagSet) {
 func (o *backupSaveOptions) run(ctx context.Context, a *app, args []string) error {
 	file := args[0]
 	if !o.force {
-		there, err := backup.Exists(ctx, file)
+		exists, err := backup.Exists(ctx, file)
 		switch {
-		case errors.Is(err, fs.ErrPermission): // so say keys of S3 that may write, but not list
+		case errors.Is(err, fs.ErrPermission): // S3 credentials that may write but not list
 			return fmt.Errorf("%w (use --force to write without looking)", err)
 		case err != nil:
 			return err
-		case there:
+		case exists:
 			return fmt.Errorf("%s is there already (use --force to write over it)", file)
 		}
 	}
@@ -69,7 +69,7 @@ func (o *backupSaveOptions) run(ctx context.Context, a *app, args []string) erro
 	var base backup.Info
 	name, without := "", ""
 	if o.base != "" {
-		if base, without, err = offerBase(ctx, c, o.base); err != nil {
+		if base, without, err = uploadBaseKeys(ctx, c, o.base); err != nil {
 			return err
 		}
 		name = path.Base(o.base)
@@ -82,17 +82,17 @@ func (o *backupSaveOptions) run(ctx context.Context, a *app, args []string) erro
 	return a.saveBackup(ctx, stream, file)
 }
 
-// saveBackup checks a backup while it writes it to a file, an object or stdout.
+// saveBackup verifies a backup while writing it to a file, an S3 object or stdout.
 func (a *app) saveBackup(ctx context.Context, stream io.Reader, file string) error {
 	if file == "-" {
 		_, err := backup.Read(io.TeeReader(stream, a.stdout), backup.Parts{})
 		return err
 	}
-	keep := a.keepBackup
+	write := a.writeBackupFile
 	if backup.Remote(file) {
-		keep = a.uploadBackup
+		write = a.uploadBackup
 	}
-	contents, err := keep(ctx, stream, file)
+	contents, err := write(ctx, stream, file)
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (a *app) saveBackup(ctx context.Context, stream io.Reader, file string) err
 	return printBackup(a.stdout, contents)
 }
 
-// offerBase hands the node the list of what an older backup has.
-func offerBase(ctx context.Context, c *client.Client, file string) (info backup.Info, key string, err error) {
+// uploadBaseKeys uploads the list of blob keys in an older backup to the node.
+func uploadBaseKeys(ctx context.Context, c *client.Client, file string) (info backup.Info, key string, err error) {
 	f, err := backup.Open(ctx, file)
 	if err != nil {
 		return info, "", err
@@ -128,14 +128,14 @@ func offerBase(ctx context.Context, c *client.Client, file string) (info backup.
 	return contents.Info, key, err
 }
 
-// keepBackup writes a stream to a file, which is there only once it is whole and on the disk.
-func (a *app) keepBackup(_ context.Context, stream io.Reader, file string) (contents backup.Contents, err error) {
+// writeBackupFile writes stream to file, which appears only once it is complete and synced to disk.
+func (a *app) writeBackupFile(_ context.Context, stream io.Reader, file string) (contents backup.Contents, err error) {
 	tmp, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+".*")
 	if err != nil {
 		return contents, fmt.Errorf("cannot write beside %s: %w", file, err)
 	}
-	defer os.Remove(tmp.Name()) // renamed by then, unless an error is on its way
-	contents, err = a.checked(io.TeeReader(stream, tmp))
+	defer os.Remove(tmp.Name()) // already renamed on success
+	contents, err = a.verifyBackup(io.TeeReader(stream, tmp))
 	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err == nil {
 		err = os.Rename(tmp.Name(), file)
 	}
@@ -148,10 +148,10 @@ func (a *app) keepBackup(_ context.Context, stream io.Reader, file string) (cont
 	return contents, nil
 }
 
-// syncDir makes the names in a directory durable.
+// syncDir makes the entries of a directory durable.
 func syncDir(path string) error {
 	if runtime.GOOS == "windows" {
-		return nil // directories cannot be synced there
+		return nil // Windows cannot sync directories
 	}
 	d, err := os.Open(path)
 	if err != nil {
@@ -160,9 +160,9 @@ func syncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// checked reads a backup as it comes, and says now and then how much there is.
-func (a *app) checked(stream io.Reader) (backup.Contents, error) {
-	progress := &countWriter{out: a.stderr, every: 2 * time.Second, last: time.Now()}
+// verifyBackup reads and verifies a backup stream, periodically printing the number of bytes read.
+func (a *app) verifyBackup(stream io.Reader) (backup.Contents, error) {
+	progress := &countWriter{out: a.stderr, interval: 2 * time.Second, last: time.Now()}
 	contents, err := backup.Read(io.TeeReader(stream, progress), backup.Parts{})
 	if errors.Is(err, backup.ErrDamaged) {
 		err = fmt.Errorf("the node did not send all of it, its log says why: %w", err)
@@ -170,20 +170,21 @@ func (a *app) checked(stream io.Reader) (backup.Contents, error) {
 	return contents, err
 }
 
-// uploadBackup writes a stream to an object, which is there only once it is known to be whole.
-func (a *app) uploadBackup(ctx context.Context, stream io.Reader, place string) (contents backup.Contents, err error) {
+// uploadBackup writes stream to an S3 object, which appears only once the backup is verified to be
+// complete.
+func (a *app) uploadBackup(ctx context.Context, stream io.Reader, location string) (contents backup.Contents, err error) {
 	r, w := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		contents, err = a.checked(io.TeeReader(stream, w))
-		_ = w.CloseWithError(err) // nil is the end
+		contents, err = a.verifyBackup(io.TeeReader(stream, w))
+		_ = w.CloseWithError(err) // nil means EOF
 	}()
-	uploaded := backup.Upload(ctx, place, r)
-	_ = r.CloseWithError(uploaded) // ends the writer, too
+	uploadErr := backup.Upload(ctx, location, r)
+	_ = r.CloseWithError(uploadErr) // also stops the writer
 	<-done
-	if uploaded != nil && (err == nil || errors.Is(err, uploaded)) {
-		err = uploaded
+	if uploadErr != nil && (err == nil || errors.Is(err, uploadErr)) {
+		err = uploadErr
 	}
 	if err != nil {
 		return contents, fmt.Errorf("failed to save: %w", err)
@@ -191,17 +192,17 @@ func (a *app) uploadBackup(ctx context.Context, stream io.Reader, place string) 
 	return contents, nil
 }
 
-// countWriter says now and then how much there is.
+// countWriter counts the bytes written to it and periodically prints the total.
 type countWriter struct {
-	out   io.Writer
-	every time.Duration
-	last  time.Time
-	n     int64
+	out      io.Writer
+	interval time.Duration
+	last     time.Time
+	n        int64
 }
 
 func (w *countWriter) Write(p []byte) (int, error) {
 	w.n += int64(len(p))
-	if time.Since(w.last) >= w.every {
+	if time.Since(w.last) >= w.interval {
 		w.last = time.Now()
 		fmt.Fprintf(w.out, "%s...\n", human.FormatSize(float64(w.n)))
 	}

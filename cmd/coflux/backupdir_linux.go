@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
 )
 
-// saveOffline saves what the data directory of a stopped node holds.
+// saveOffline backs up the data directory of a stopped node.
 func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, file string) error {
 	if o.base != "" {
 		return errors.New("--base and --data-dir do not go together: a backup of a stopped node is always whole")
@@ -26,13 +26,14 @@ func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, file string
 		a.say("%d of %d values, files and archived runs have no copy in %s and are left out", stopped.Missing, stopped.Blobs, o.dataDir)
 	}
 	r, w := io.Pipe()
-	go func() { _ = w.CloseWithError(stopped.Backup(ctx, w, version.String())) }() // nil is the end
+	go func() { _ = w.CloseWithError(stopped.Backup(ctx, w, version.String())) }() // nil means EOF
 	err = a.saveBackup(ctx, r, file)
-	_ = r.CloseWithError(io.ErrClosedPipe) // the writer ends, too
+	_ = r.CloseWithError(io.ErrClosedPipe) // also stops the writer
 	return err
 }
 
-// backupRestoreOptions make a data directory of a backup.
+// backupRestoreOptions implements 'coflux backup restore', which creates a data directory from a
+// backup.
 type backupRestoreOptions struct{ dir string }
 
 func (o *backupRestoreOptions) AddFlags(f *pflag.FlagSet) {

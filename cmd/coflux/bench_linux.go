@@ -35,7 +35,7 @@ times as fast this one is. It fails if a workload is slower in each round, by a 
 are w1 to w4.
 `
 
-// benchOptions measure a mesh.
+// benchOptions implements 'coflux bench', which benchmarks a mesh.
 type benchOptions struct {
 	bench.Runner
 	against     string
@@ -100,7 +100,7 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 	return report.Print(a.stdout, a.table)
 }
 
-// remote measures the mesh that --host names.
+// remote benchmarks the mesh named by --host.
 func (o *benchOptions) remote(ctx context.Context, a *app, names []string, report *bench.Report) error {
 	if o.flags.Changed("nodes") {
 		return errors.New("--nodes starts nodes here and --host names others: leave one of them out")
@@ -112,7 +112,7 @@ func (o *benchOptions) remote(ctx context.Context, a *app, names []string, repor
 	return o.MeasureRemote(ctx, c, workspace, names, report)
 }
 
-// compare measures this program and the one in the directory of --against in turn.
+// compare alternately benchmarks this program and the one in the --against directory.
 func (o *benchOptions) compare(ctx context.Context, a *app) error {
 	all, err := o.Compare(ctx, o.against)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// blobsGetOptions read a blob.
+// blobsGetOptions implements 'coflux blobs get'.
 type blobsGetOptions struct{ file string }
 
 func (o *blobsGetOptions) AddFlags(f *pflag.FlagSet) {
@@ -45,7 +45,7 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	if err != nil {
 		return fmt.Errorf("cannot write beside %s: %w", o.file, err)
 	}
-	defer os.Remove(tmp.Name()) // renamed by then, unless an error is on its way
+	defer os.Remove(tmp.Name()) // already renamed on success
 	_, err = io.Copy(tmp, from)
 	if err = errors.Join(err, tmp.Close()); err == nil {
 		err = download.VerifyChecksum(args[0], sum.Sum(nil))

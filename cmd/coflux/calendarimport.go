@@ -28,10 +28,12 @@ A file of public holidays covers only a few years, and often has observances suc
 If you import a file with the same name again, its days replace those that it had before.
 `
 
-// importedYears is for how many years after this one repeats are written out.
+// importedYears is the number of years after the current one for which recurring events are
+// expanded.
 const importedYears = 15
 
-// calendarsImportOptions read the days of a calendar from a file.
+// calendarsImportOptions implements 'coflux calendars import', which reads the days of a calendar
+// from a file.
 type calendarsImportOptions struct {
 	working, skipObservances bool
 	until                    string
@@ -109,7 +111,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	if err != nil {
 		return err
 	}
-	defer func() { // below the list, which may be long
+	defer func() { // warn after the list, which may be long
 		o.warn(a, name, found)
 		if last := imported[len(imported)-1].Date; calendar.Until != "" && calendar.Until < last {
 			a.say("warning: the calendar still ends on %s, where its country or another file ends. If this file continues that file, import that one again without --until", calendar.Until)
@@ -137,7 +139,8 @@ func importedRows(days []importedDay) [][]string {
 	return rows
 }
 
-// warn reports the days that may not be meant to be free, and where the file seems to end.
+// warn warns about days that may not be intended as free days, and about where the file appears to
+// end.
 func (o *calendarsImportOptions) warn(a *app, name string, found ics.Found) {
 	ofKind := func(kind ics.Kind) []ics.Day {
 		return slices.DeleteFunc(slices.Clone(found.Days), func(day ics.Day) bool { return day.Kind != kind })

@@ -114,7 +114,7 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 }
 
 func weekdayName(day client.CalendarDay) string {
-	date, _ := time.Parse(time.DateOnly, day.Date) // it was formatted that way
+	date, _ := time.Parse(time.DateOnly, day.Date) // the date is always in this format
 	return date.Format("Mon")
 }
 
@@ -125,7 +125,7 @@ func freeOrWorking(day client.CalendarDay) string {
 	return "free"
 }
 
-// calendarsSetOptions make or change a calendar.
+// calendarsSetOptions implements 'coflux calendars set', which creates or updates a calendar.
 type calendarsSetOptions struct {
 	country                        string
 	weekend, free, working, forget []string
@@ -166,7 +166,7 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 	for _, text := range o.forget {
 		dates, err := parseDates(text)
 		if err != nil {
-			dates = []string{text} // a file
+			dates = []string{text} // a file name
 		}
 		forget = append(forget, dates...)
 	}
@@ -211,7 +211,7 @@ func parseDates(text string) (dates []string, err error) {
 	return dates, nil
 }
 
-// setCalendar sends changes, and returns the calendar as it is afterwards.
+// setCalendar applies changes to a calendar and returns the updated calendar.
 func setCalendar(ctx context.Context, a *app, name string, changes map[string]any) (client.Calendar, error) {
 	c, err := a.client()
 	if err != nil {
@@ -226,7 +226,7 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 	if err != nil {
 		return client.Calendar{}, err
 	}
-	if _, known := before.Value[name]; !known && len(before.Value) > 0 { // its name may be misspelt
+	if _, known := before.Value[name]; !known && len(before.Value) > 0 { // the name may be misspelled
 		a.say("%s is a new calendar, beside %s.", name, strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 	}
 	doc, err := c.Calendars(ctx, 0)
@@ -236,7 +236,8 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 	return doc.Value[name], nil
 }
 
-// calendarSummary returns sentences on the next holiday and the end, each after a space.
+// calendarSummary returns sentences about the calendar's next holiday and end date, each preceded
+// by a space.
 func calendarSummary(c client.Calendar) (text string) {
 	if next := nextHoliday(c); next != "" {
 		text += " Its next holiday is " + printable(next) + "."
@@ -277,7 +278,8 @@ func listCountries(_ context.Context, a *app, args []string) (err error) {
 	return a.table(rows)
 }
 
-// warnOfCalendars names the schedules in the code that cannot start because of their calendar. It is only advice, so it is silent if it cannot ask.
+// warnOfCalendars warns about schedules declared in code that cannot start because of their
+// calendar. The warning is advisory, so a failed request is ignored.
 func warnOfCalendars(ctx context.Context, a *app, c *client.Client, workspace string) {
 	doc, _ := c.Schedules(ctx, workspace)
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {

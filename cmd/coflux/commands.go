@@ -9,17 +9,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// command is one row of the table.
+// command is an entry in the command table.
 type command struct {
-	name     string // its words
-	args     string // its arguments, as the usage shows them
-	short    string // one line
-	long     string // more, or empty
+	name     string // space-separated words
+	args     string // arguments, as shown in the usage
+	short    string // one-line description
+	long     string // long description, or empty
 	min, max int    // number of arguments; max < 0 = any
 	hidden   bool
-	rawArgs  bool // parses everything behind its name itself
-	lists    bool // 'NOUN list' does the same
-	alone    bool // asks no mesh, so a mistake in the configuration file does not matter
+	rawArgs  bool // the command parses everything after its name itself
+	lists    bool // 'NOUN list' is an alias
+	offline  bool // contacts no mesh, so errors in the configuration file are ignored
 
 	// Exactly one of run and make is set.
 	run  runFunc        // a command without flags
@@ -34,18 +34,18 @@ func (c *command) options() options {
 	return c.make()
 }
 
-// group is a part of the table of commands.
+// group is a section of the command table.
 type group struct {
 	title    string
-	common   string // what people type most often
+	common   string // the most frequently used commands
 	commands []command
 }
 
-// groups is the table of contents of the command line.
+// groups returns the command table, by section.
 func groups() []group {
 	return []group{
 		{"Start", "submit, run, backfill, deploy", startCommands()},
-		{"See", "runs, workflows, queue, logs, why, costs, open", seeCommands()},
+		{"See", "runs, workflows, queue, logs, why, costs, open", viewCommands()},
 		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
 		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
@@ -55,7 +55,7 @@ func groups() []group {
 	}
 }
 
-// commands are those of all groups.
+// commands returns the commands of all groups.
 func commands() (all []command) {
 	for _, g := range groups() {
 		all = append(all, g.commands...)
@@ -63,13 +63,13 @@ func commands() (all []command) {
 	return all
 }
 
-// startCommands start work, and bring code to the nodes.
+// startCommands returns the commands that start work and deploy code.
 func startCommands() []command {
 	return []command{
 		{name: "submit", args: "MODULE/TARGET [ARGUMENT...]", short: "Start a workflow and wait for it",
 			long: submitHelp, min: 1, max: -1, make: func() options { return &submitOptions{} }},
 		{name: "workflow.run", args: "MODULE TARGET [ARGUMENT...]", short: "Do the same as submit, with module and target as two arguments",
-			long: submitHelp, min: 2, max: -1, make: func() options { return &submitOptions{apart: true} }},
+			long: submitHelp, min: 2, max: -1, make: func() options { return &submitOptions{separateTarget: true} }},
 		{name: "run", args: "SCRIPT.py [ARGUMENT...]", short: "Send a single file to all nodes, and run its workflow", long: runHelp, min: 1, max: -1,
 			make: func() options { return &runScriptOptions{} }},
 		{name: "backfill", args: "MODULE/TARGET [ARGUMENT...]", short: "Run a workflow once for each of many values, some at a time", long: backfillHelp, min: 1, max: -1,
@@ -92,8 +92,8 @@ func startCommands() []command {
 	}
 }
 
-// seeCommands show what runs, and what came of it.
-func seeCommands() []command {
+// viewCommands returns the commands that show runs and their outcomes.
+func viewCommands() []command {
 	return []command{
 		{name: "runs list", args: "[WORD...]", short: "List runs, newest first: all, or those that words and flags select", long: listHelp, max: -1, make: func() options { return &runsListOptions{} }},
 		{name: "runs inspect", args: "RUN[:STEP]", short: "Show a run: its steps and where they ran", min: 1, max: 1,
@@ -122,7 +122,7 @@ func seeCommands() []command {
 	}
 }
 
-// controlCommands change what runs.
+// controlCommands returns the commands that control running work.
 func controlCommands() []command {
 	return []command{
 		{name: "runs cancel", args: "[RUN|EXECUTION]", short: "Cancel a run, one execution and what it started, or many runs", max: 1, long: cancelHelp, make: func() options { return &runsCancelOptions{} }},
@@ -157,7 +157,7 @@ func controlCommands() []command {
 	}
 }
 
-// scheduleCommands start workflows again and again.
+// scheduleCommands returns the commands that start workflows repeatedly.
 func scheduleCommands() []command {
 	return []command{
 		{name: "schedules list", short: "List the schedules, with their next runs", run: inWorkspace(listSchedules)},
@@ -200,7 +200,7 @@ func scheduleCommands() []command {
 	}
 }
 
-// machineCommands are about the nodes, and what they keep.
+// machineCommands returns the commands that manage nodes and their data.
 func machineCommands() []command {
 	return []command{
 		{name: "nodes", lists: true, short: "List the nodes of the mesh, and how many losses it survives", make: func() options { return clientCommand{&nodesOptions{}} }},
@@ -238,7 +238,7 @@ func machineCommands() []command {
 	}
 }
 
-// accessCommands say who may do what.
+// accessCommands returns the commands for access control.
 func accessCommands() []command {
 	return []command{
 		{name: "login", args: "URL", short: "Save a token for a mesh, so that the other commands use it", long: loginHelp, max: -1, run: login},
@@ -259,24 +259,24 @@ func accessCommands() []command {
 	}
 }
 
-// programCommands are about this program.
+// programCommands returns the commands that concern the CLI itself.
 func programCommands() []command {
 	return []command{
-		{name: "completion", alone: true, args: "bash|zsh|fish", short: "Print what makes a shell complete commands, runs, workflows and more", min: 1, max: 1,
+		{name: "completion", offline: true, args: "bash|zsh|fish", short: "Print what makes a shell complete commands, runs, workflows and more", min: 1, max: 1,
 			long: completionHelp, run: printCompletionScript},
 		{name: "__complete", hidden: true, rawArgs: true, run: printCompletions},
-		{name: "help", alone: true, args: "[COMMAND]", short: "Explain a command", max: 2, run: showHelp},
-		{name: "version", alone: true, short: "Print the version", run: printVersion},
+		{name: "help", offline: true, args: "[COMMAND]", short: "Explain a command", max: 2, run: showHelp},
+		{name: "version", offline: true, short: "Print the version", run: printVersion},
 	}
 }
 
-// findCommand returns the command that words name. A second word that is not part of the name goes
-// back in front of rest.
+// findCommand returns the command named by words. A second word that is not part of the name is
+// prepended to rest.
 func findCommand(words []string, rest *[]string) *command {
 	if cmd := commandNamed(strings.Join(words, " ")); cmd != nil || len(words) < 2 {
 		return cmd
 	}
-	if cmd := listing(words[0]); cmd != nil && words[1] == "list" {
+	if cmd := listCommandFor(words[0]); cmd != nil && words[1] == "list" {
 		return cmd
 	}
 	cmd := commandNamed(words[0])
@@ -295,8 +295,8 @@ func commandNamed(name string) *command {
 	return &table[i]
 }
 
-// listing is the command that a noun alone stands for.
-func listing(noun string) *command {
+// listCommandFor returns the list command that a bare noun stands for, or nil.
+func listCommandFor(noun string) *command {
 	for _, name := range []string{noun, noun + " list", noun + " inspect"} {
 		if cmd := commandNamed(name); cmd != nil && (cmd.lists || strings.HasSuffix(name, " list")) {
 			return cmd
@@ -305,7 +305,7 @@ func listing(noun string) *command {
 	return nil
 }
 
-// isGroup reports whether commands begin with this word and have another one.
+// isGroup reports whether word has subcommands.
 func isGroup(word string) bool {
 	return slices.ContainsFunc(commands(), func(c command) bool { return strings.HasPrefix(c.name, word+" ") || c.lists && c.name == word })
 }

@@ -15,11 +15,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// meshReader reads from the mesh, for a workspace, what can be typed.
+// A meshReader fetches the completion candidates for a workspace from the mesh.
 type meshReader func(ctx context.Context, c *completer, from *client.Client, workspace string) []candidate
 
-// inMesh are the words of usages and flags that stand for something that the mesh has.
-var inMesh = map[string]meshReader{
+// meshReaders maps the placeholders in usage strings and flags that stand for objects in the mesh
+// to their readers.
+var meshReaders = map[string]meshReader{
 	"RUN": readRuns, "INPUT": readInputs, "MODULE/TARGET": readWorkflows, "MODULE/NAME": readWorkflows, "MODULE": readModules, "TARGET": readTargets,
 	"WORKFLOW": readWorkflows, "NODE": readNodes, "WORKSPACE": readWorkspaces, "NAME[:PORT]": readAddresses, "NAME=VALUE": readParameters,
 	"schedules NAME": readSchedules, "alerts NAME": readAlerts, "secrets NAME": readSecrets, "TOKEN-ID": readTokens, "DEPLOYMENT": readDeployments,
@@ -28,40 +29,40 @@ var inMesh = map[string]meshReader{
 	"CALENDAR":      readCalendars,
 }
 
-// inFiles are those that stand for files.
-var inFiles = []string{"FILE", "BASE", "DIRECTORY", "DIR", "INTERPRETER"}
+// filePlaceholders are the placeholders that stand for files.
+var filePlaceholders = []string{"FILE", "BASE", "DIRECTORY", "DIR", "INTERPRETER"}
 
-// argument is the word of the usage that stands for the next argument, "" if there is none.
+// argument returns the usage placeholder for the next argument, or "" if there is none.
 func (c *completer) argument(cmd *command) string {
 	places := strings.Fields(cmd.args)
 	i := len(c.args)
 	if last := len(places) - 1; i > last && last >= 0 && (cmd.max < 0 || i < cmd.max) {
-		i = last // the last one stands for all that follow
+		i = last // the last placeholder repeats
 	}
 	if i >= len(places) || strings.HasPrefix(places[i], "[ARGUMENT") {
-		return "" // or anything, which is not known
+		return "" // no argument, or one with arbitrary values
 	}
 	place := strings.Trim(places[i], "[].")
-	if group, word, _ := strings.Cut(cmd.name, " "); place == "NAME" && word != "create" { // it names what is there
+	if group, word, _ := strings.Cut(cmd.name, " "); place == "NAME" && word != "create" { // NAME refers to an existing object
 		place = group + " " + place
 	}
 	return place
 }
 
-// values are what a flag takes.
+// values returns the candidates for the value of flag f.
 func (c *completer) values(ctx context.Context, f *pflag.Flag, typed string) []candidate {
 	place, _ := pflag.UnquoteUsage(f)
 	if place == "NAME" && (f.Name == "workspace" || f.Name == "base") {
 		place = "WORKSPACE"
 	}
-	return c.place(ctx, place, typed)
+	return c.placeholderCandidates(ctx, place, typed)
 }
 
-// place gives what can be typed for a word of a usage.
-func (c *completer) place(ctx context.Context, word, typed string) (found []candidate) {
+// placeholderCandidates returns the candidates for a usage placeholder.
+func (c *completer) placeholderCandidates(ctx context.Context, word, typed string) (found []candidate) {
 	switch {
-	case slices.Contains(inFiles, word):
-		return []candidate{files}
+	case slices.Contains(filePlaceholders, word):
+		return []candidate{filesCandidate}
 	case word == "LEVEL":
 		word = strings.Join(levelNames, "|")
 	case word == "STATUS":
@@ -72,18 +73,19 @@ func (c *completer) place(ctx context.Context, word, typed string) (found []cand
 	case strings.HasPrefix(word, "RUN[:"):
 		return c.steps(ctx, typed)
 	}
-	if word == "json" || strings.Contains(word, "|") && strings.ToLower(word) == word { // it is meant literally
+	if word == "json" || strings.Contains(word, "|") && strings.ToLower(word) == word { // literal values
 		for text := range strings.SplitSeq(word, "|") {
 			found = append(found, candidate{text: text})
 		}
 		return found
 	}
 	word, _, _ = strings.Cut(word, "|")
-	return c.ask(ctx, inMesh[word])
+	return c.fetch(ctx, meshReaders[word])
 }
 
-// ask reads from the node that the settings name, without waiting for a leader. What cannot be read is left out.
-func (c *completer) ask(ctx context.Context, read meshReader) []candidate {
+// fetch calls read on the configured node, without waiting for a leader. Candidates that cannot be
+// read are omitted.
+func (c *completer) fetch(ctx context.Context, read meshReader) []candidate {
 	if read == nil || c.resolve(c.globals) != nil {
 		return nil
 	}
@@ -92,20 +94,20 @@ func (c *completer) ask(ctx context.Context, read meshReader) []candidate {
 		return nil
 	}
 	from.Stale = true
-	workspace, _ := c.workspaceID(ctx, from) // without one there are still nodes and workspaces
+	workspace, _ := c.workspaceID(ctx, from) // nodes and workspaces can be listed without one
 	return read(ctx, c, from, workspace)
 }
 
-// steps completes RUN[:STEP] and its like: first the run, then what it has.
+// steps completes RUN[:STEP] and similar placeholders: first the run, then its steps.
 func (c *completer) steps(ctx context.Context, typed string) []candidate {
 	run, _, inside := strings.Cut(typed, ":")
 	if len(c.args) > 0 {
 		run, inside = c.args[0], true
 	}
 	if !inside {
-		return c.ask(ctx, readRuns)
+		return c.fetch(ctx, readRuns)
 	}
-	return c.ask(ctx, func(ctx context.Context, _ *completer, from *client.Client, workspace string) (found []candidate) {
+	return c.fetch(ctx, func(ctx context.Context, _ *completer, from *client.Client, workspace string) (found []candidate) {
 		doc, err := from.Run(ctx, workspace, run)
 		if err != nil {
 			return nil
@@ -146,7 +148,8 @@ func readInputs(ctx context.Context, _ *completer, from *client.Client, workspac
 	return found
 }
 
-// readManifests gives what each makes of a module and its workflows, in their order.
+// readManifests calls each forevery module and its workflows, in sorted order, and concatenates
+// the results.
 func readManifests(ctx context.Context, from *client.Client, workspace string, each func(module string, workflows []candidate) []candidate) (found []candidate) {
 	doc, err := from.Manifests(ctx, workspace)
 	if err != nil {
@@ -177,7 +180,7 @@ func readModules(ctx context.Context, _ *completer, from *client.Client, workspa
 	})
 }
 
-// readTargets gives the workflows of the module that is the first argument.
+// readTargets returns the workflows of the module named by the first argument.
 func readTargets(ctx context.Context, c *completer, from *client.Client, workspace string) []candidate {
 	return readManifests(ctx, from, workspace, func(module string, workflows []candidate) []candidate {
 		if len(c.args) == 0 || module != c.args[0] {
@@ -187,7 +190,7 @@ func readTargets(ctx context.Context, c *completer, from *client.Client, workspa
 	})
 }
 
-// readParameters gives the parameters of the workflow that is the first argument.
+// readParameters returns the parameters of the workflow named by the first argument.
 func readParameters(ctx context.Context, c *completer, from *client.Client, workspace string) (found []candidate) {
 	doc, err := from.Manifests(ctx, workspace)
 	if err != nil || len(c.args) == 0 {
@@ -239,13 +242,13 @@ func readWorkspaces(ctx context.Context, _ *completer, from *client.Client, _ st
 	return found
 }
 
-// readNamed gives the names in a document, with their meanings.
-func readNamed[T any](doc client.Document[map[string]T], err error, meaning func(T) string) (found []candidate) {
+// readNamed returns the keys of doc as candidates, with their descriptions.
+func readNamed[T any](doc client.Document[map[string]T], err error, describe func(T) string) (found []candidate) {
 	if err != nil {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
-		found = append(found, candidate{name, meaning(doc.Value[name])})
+		found = append(found, candidate{name, describe(doc.Value[name])})
 	}
 	return found
 }

@@ -38,24 +38,24 @@ func printCompletionScript(_ context.Context, a *app, args []string) error {
 	return err
 }
 
-// completionTime is how long a shell waits for what the mesh has.
-const completionTime = 250 * time.Millisecond
+// completionTimeout is how long a shell waits for candidates from the mesh.
+const completionTimeout = 250 * time.Millisecond
 
-// printCompletions prints what fits at the end of a command line: a text and its meaning a line. The last word is the one that is being
-// typed, and may be empty.
+// printCompletions prints what fits at the end of a command line: a text and its meaning a line.
+// The last word is the one that is being typed, and may be empty.
 func printCompletions(ctx context.Context, a *app, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, completionTime)
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	a.stderr = io.Discard // it would stand in the middle of the line
+	a.stderr = io.Discard // messages would garble the command line
 	for _, found := range a.complete(ctx, args) {
-		if _, err := fmt.Fprintf(a.stdout, "%s\t%s\n", found.text, printable(strings.Join(strings.Fields(found.meaning), " "))); err != nil {
+		if _, err := fmt.Fprintf(a.stdout, "%s\t%s\n", found.text, printable(strings.Join(strings.Fields(found.description), " "))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// complete gives what fits in the place of the last word.
+// complete returns the candidates for the last of words.
 func (a *app) complete(ctx context.Context, words []string) []candidate {
 	if len(words) == 0 {
 		words = []string{""}
@@ -64,41 +64,42 @@ func (a *app) complete(ctx context.Context, words []string) []candidate {
 	c := &completer{app: a, globals: a.opts.flags()}
 	c.read(words[:len(words)-1])
 	return slices.DeleteFunc(c.find(ctx, typed), func(found candidate) bool {
-		return found != files && (!strings.HasPrefix(found.text, typed) || strings.ContainsFunc(found.text, special))
+		return found != filesCandidate && (!strings.HasPrefix(found.text, typed) || strings.ContainsFunc(found.text, isShellSpecial))
 	})
 }
 
-// special tells characters that may mean something to a shell. Names that others have chosen must not run commands here.
-func special(r rune) bool {
+// isShellSpecial reports whether r may have a special meaning to a shell. Names chosen by other
+// users must not be able to run commands on this machine.
+func isShellSpecial(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-.:/=+@", r)
 }
 
-// candidate is something that may be typed, and what it means.
-type candidate struct{ text, meaning string }
+// candidate is a possible completion and its description.
+type candidate struct{ text, description string }
 
-// files stands for the files that the shell finds.
-var files = candidate{text: ":files"}
+// filesCandidate makes the shell complete file names.
+var filesCandidate = candidate{text: ":files"}
 
-// completer knows what stands before the word that is being typed.
+// completer holds the parsed words that precede the word being typed.
 type completer struct {
 	*app
-	globals *pflag.FlagSet
-	words   []string    // that name the command
-	args    []string    // its arguments
-	flag    *pflag.Flag // waits for its value
-	ended   bool        // by "--": there are no more flags
+	globals    *pflag.FlagSet
+	words      []string    // the command's name
+	args       []string    // the command's arguments
+	flag       *pflag.Flag // the flag whose value comes next
+	flagsEnded bool        // "--" was seen, so no more flags follow
 }
 
-// read takes in the words that are complete.
+// read parses the words that are already complete.
 func (c *completer) read(words []string) {
 	for _, word := range words {
 		switch {
 		case c.flag != nil:
 			c.set(c.flag, word)
 			c.flag = nil
-		case word == "--" && !c.ended:
-			c.ended = true
-		case len(word) > 1 && word[0] == '-' && !c.ended:
+		case word == "--" && !c.flagsEnded:
+			c.flagsEnded = true
+		case len(word) > 1 && word[0] == '-' && !c.flagsEnded:
 			c.readFlag(word)
 		case len(c.words) == 0 || len(c.words) == 1 && c.isCommand(c.words[0]+" "+word):
 			c.words = append(c.words, word)
@@ -120,7 +121,7 @@ func (c *completer) readFlag(word string) {
 		f, value, given = known.ShorthandLookup(word[1:2]), word[2:], len(word) > 2
 	}
 	switch {
-	case f == nil || f.NoOptDefVal != "": // it takes no value
+	case f == nil || f.NoOptDefVal != "": // unknown, or takes no value
 	case given:
 		c.set(f, value)
 	default:
@@ -128,20 +129,20 @@ func (c *completer) readFlag(word string) {
 	}
 }
 
-// set takes over a global flag: it may say which node to ask, and for which workspace.
+// set applies f if it is a global flag, since it may select the node and the workspace to query.
 func (c *completer) set(f *pflag.Flag, value string) {
 	if c.globals.Lookup(f.Name) != nil {
-		_ = c.globals.Set(f.Name, value) // the command will say what is wrong
+		_ = c.globals.Set(f.Name, value) // the command itself reports invalid values
 	}
 }
 
-// find gives what can stand in the place of the word that is being typed.
+// find returns the candidates for the word being typed.
 func (c *completer) find(ctx context.Context, typed string) []candidate {
 	flag, _, assigned := strings.Cut(typed, "=")
 	switch {
 	case c.flag != nil:
 		return c.values(ctx, c.flag, typed)
-	case c.ended || !strings.HasPrefix(typed, "-"):
+	case c.flagsEnded || !strings.HasPrefix(typed, "-"):
 	case assigned:
 		f := c.flags().Lookup(strings.TrimPrefix(flag, "--"))
 		if f == nil {
@@ -149,7 +150,7 @@ func (c *completer) find(ctx context.Context, typed string) []candidate {
 		}
 		found := c.values(ctx, f, strings.TrimPrefix(typed, flag+"="))
 		for i := range found {
-			if found[i] != files {
+			if found[i] != filesCandidate {
 				found[i].text = flag + "=" + found[i].text
 			}
 		}
@@ -160,15 +161,15 @@ func (c *completer) find(ctx context.Context, typed string) []candidate {
 	found := c.commandWords(strings.Join(c.words, " "))
 	if cmd := c.command(); cmd != nil {
 		place := c.argument(cmd)
-		if place == "" && len(found) == 0 && typed == "" && !c.ended {
+		if place == "" && len(found) == 0 && typed == "" && !c.flagsEnded {
 			return c.flagNames()
 		}
-		found = append(found, c.place(ctx, place, typed)...)
+		found = append(found, c.placeholderCandidates(ctx, place, typed)...)
 	}
 	return found
 }
 
-// command is the one that the words name, nil if they name none yet.
+// command returns the command named by c.words, or nil if they name none yet.
 func (c *completer) command() *command {
 	i := slices.IndexFunc(commands(), func(cmd command) bool { return cmd.name == strings.Join(c.words, " ") })
 	if i < 0 {
@@ -177,7 +178,8 @@ func (c *completer) command() *command {
 	return &commands()[i]
 }
 
-// flags are those that may stand here: of the command if there is one, and the global ones.
+// flags returns the flags that are valid at this position: the command's flags, if there is a
+// command, and the global flags.
 func (c *completer) flags() *pflag.FlagSet {
 	cmd := c.command()
 	if cmd == nil {
@@ -194,14 +196,14 @@ func (c *completer) flagNames() (found []candidate) {
 	if c.command() != nil {
 		all = c.flags()
 	}
-	for _, f := range flaghelp.Shown(all) {
+	for _, f := range flaghelp.Visible(all) {
 		_, usage := pflag.UnquoteUsage(f)
 		found = append(found, candidate{"--" + f.Name, usage})
 	}
 	return found
 }
 
-// commandWords are the next words of the commands that begin with name.
+// commandWords returns the next word of each command that begins with name.
 func (c *completer) commandWords(name string) (found []candidate) {
 	if len(c.args) > 0 || len(c.words) > 1 {
 		return nil
@@ -224,10 +226,10 @@ func (c *completer) commandWords(name string) (found []candidate) {
 		case i < 0:
 			found = append(found, candidate{word, cmd.short})
 		case group && !c.isCommand(word):
-			found[i].meaning += ", " + others
+			found[i].description += ", " + others
 		}
 	}
-	if list := listing(name); list != nil && len(found) > 0 && !strings.HasSuffix(list.name, " list") {
+	if list := listCommandFor(name); list != nil && len(found) > 0 && !strings.HasSuffix(list.name, " list") {
 		found = append(found, candidate{"list", list.short})
 	}
 	return found

@@ -98,7 +98,7 @@ func TestCompletionOfASilentNode(t *testing.T) {
 func TestCompletionIsNoCode(t *testing.T) {
 	t.Parallel()
 	for text, bad := range map[string]bool{"$(reboot)": true, "a;b": true, "a b": true, "`x`": true, "--run=Rä/i1:2": false} {
-		if strings.ContainsFunc(text, special) != bad {
+		if strings.ContainsFunc(text, isShellSpecial) != bad {
 			t.Errorf("%q: special %t", text, !bad)
 		}
 	}

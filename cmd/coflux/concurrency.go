@@ -72,8 +72,8 @@ func formatLimit(limit *int, rate *string) string {
 // setLimit sets a limit.
 func setLimit(ctx context.Context, a *app, args []string) error {
 	limit, err := strconv.Atoi(args[1])
-	rated := strings.Contains(args[1], "/") // the node says what is wrong with a rate
-	if !rated && (err != nil || limit < 0) {
+	isRate := strings.Contains(args[1], "/") // the node validates rates
+	if !isRate && (err != nil || limit < 0) {
 		return fmt.Errorf("the limit is a whole number from 0 or a rate such as 10/m, not %q", args[1])
 	}
 	c, id, err := a.workspace(ctx)
@@ -82,7 +82,7 @@ func setLimit(ctx context.Context, a *app, args []string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	if rated {
+	if isRate {
 		if err := c.SetRate(ctx, id, args[0], args[1]); err != nil {
 			return err
 		}
@@ -100,27 +100,27 @@ func setLimit(ctx context.Context, a *app, args []string) error {
 	return a.report(map[string]any{"name": args[0], "limit": limit}, "At most %d executions that need '%s' now run at once in workspace '%s'.\n", limit, printable(args[0]), printable(a.opts.workspace))
 }
 
-// warnUnneeded says that no task needs a name, which may be misspelt.
+// warnUnneeded warns if no task needs the limit called name, since the name may be misspelled.
 func (a *app) warnUnneeded(ctx context.Context, c *client.Client, workspace, name string) {
 	doc, err := c.Concurrency(ctx, workspace)
 	if err != nil {
-		return // the limit is set
+		return // the limit was set anyway
 	}
-	meant, least := "", 3 // letters that differ
+	closest, minDistance := "", 3 // edit distance
 	for _, known := range slices.Sorted(maps.Keys(doc.Value)) {
-		begin, _, perCall := strings.Cut(known, "{")
-		differs := suggest.Distance(name, known)
+		prefix, _, perCall := strings.Cut(known, "{")
+		distance := suggest.Distance(name, known)
 		switch {
 		case len(doc.Value[known].Declared) == 0:
-		case known == name || perCall && strings.HasPrefix(name, begin):
+		case known == name || perCall && strings.HasPrefix(name, prefix):
 			return
-		case differs < least:
-			meant, least = known, differs
+		case distance < minDistance:
+			closest, minDistance = known, distance
 		}
 	}
 	text := "no task that is served needs '" + printable(name) + "'"
-	if meant != "" {
-		text += "; did you mean '" + printable(meant) + "'? 'coflux concurrency clear " + printable(name) + "' takes this one back"
+	if closest != "" {
+		text += "; did you mean '" + printable(closest) + "'? 'coflux concurrency clear " + printable(name) + "' takes this one back"
 	}
 	a.say("%s", text)
 }

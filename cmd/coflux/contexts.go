@@ -20,28 +20,30 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// savedContexts are the meshes that this user has logged in to, by HOST:PORT. The Python package reads the same file.
+// savedContexts holds the meshes that this user has logged in to, keyed by HOST:PORT. The Python
+// package reads the same file.
 type savedContexts struct {
 	Current  string                  `json:"current"` // "" = none
 	Contexts map[string]savedContext `json:"contexts"`
 }
 
 type savedContext struct {
-	URL   string `json:"url"` // as it was given
+	URL   string `json:"url"` // as given at login
 	Token string `json:"token"`
-	// Nodes are the base URLs of the nodes, of which the first has answered last.
+	// Nodes holds the base URLs of the nodes. The first is the one that responded most recently.
 	Nodes   []string `json:"nodes,omitempty"`
-	Learned int64    `json:"learned,omitempty"` // when the mesh was asked for them, seconds since 1970
-	// Workspace is the only one that the token is for, if there is only one.
+	Learned int64    `json:"learned,omitempty"` // when Nodes was fetched, in Unix seconds
+	// Workspace is set if the token is restricted to a single workspace.
 	Workspace string `json:"workspace,omitempty"`
 }
 
-// contextsFile is in the user's configuration; "" where the environment names no place for it.
+// contextsFile returns the path of the saved logins in the user's configuration directory, or "" if
+// the environment defines no such directory.
 func (a *app) contextsFile() string {
 	if dir := a.getenv("XDG_CONFIG_HOME"); dir != "" {
 		return filepath.Join(dir, "coflux", "contexts.json")
 	}
-	if home := cmp.Or(a.getenv("HOME"), a.getenv("USERPROFILE")); home != "" { // Windows sets the second one
+	if home := cmp.Or(a.getenv("HOME"), a.getenv("USERPROFILE")); home != "" { // Windows sets USERPROFILE
 		return filepath.Join(home, ".config", "coflux", "contexts.json")
 	}
 	return ""
@@ -63,7 +65,7 @@ func (a *app) readContexts() (s savedContexts, err error) {
 	return s, nil
 }
 
-// writeContexts replaces the file.
+// writeContexts replaces the file of saved logins.
 func (a *app) writeContexts(s savedContexts) error {
 	file := a.contextsFile()
 	if file == "" {
@@ -72,15 +74,16 @@ func (a *app) writeContexts(s savedContexts) error {
 	return jsonfile.Write(file, s)
 }
 
-// nodeURLs are where the settings say that nodes are, and the token for them: the one that is set, or else that of the login at the mesh of
-// the first one. Without a scheme, nodes on other machines are spoken to by HTTPS if there is a token of a mesh.
+// nodeURLs returns the base URLs of hosts and the token to use for them: the configured token, or
+// else that of the saved login for the first host's mesh. With a mesh token, non-loopback hosts
+// without a scheme use HTTPS.
 func (a *app) nodeURLs(hosts string) (bases []string, token string, err error) {
 	if bases, err = baseURLs(hosts, a.opts.secure); err != nil {
 		return nil, "", err
 	}
 	split := strings.Split(hosts, ",")
 	if token = a.opts.token; token == "" {
-		token = a.saved.Contexts[a.saved.at(bases[0], strings.Contains(split[0], "://"))].Token
+		token = a.saved.Contexts[a.saved.loginFor(bases[0], strings.Contains(split[0], "://"))].Token
 	}
 	for i, host := range split {
 		at, err := url.Parse(bases[i])
@@ -120,7 +123,7 @@ func login(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	text, err := a.typedToken(ctx)
+	text, err := a.promptToken(ctx)
 	if err != nil {
 		return fmt.Errorf("read the token: %w", err)
 	}
@@ -142,7 +145,7 @@ func login(ctx context.Context, a *app, args []string) error {
 	}
 	name := base[strings.Index(base, "://")+3:]
 	login := savedContext{URL: base, Token: text, Workspace: onlyWorkspace(doc.Value.Access["workspaces"])}
-	if nodes, err := c.Addresses(ctx); err == nil { // else a later command asks for them
+	if nodes, err := c.Addresses(ctx); err == nil { // otherwise a later command fetches them
 		login.Nodes, login.Learned = nodes, a.now().Unix()
 	}
 	saved.Current, saved.Contexts[name] = name, login
@@ -159,8 +162,8 @@ func login(ctx context.Context, a *app, args []string) error {
 	return nil
 }
 
-// typedToken is a token from the terminal, where it is not shown, or from stdin.
-func (a *app) typedToken(ctx context.Context) (string, error) {
+// promptToken reads a token from the terminal, without echo, or from stdin.
+func (a *app) promptToken(ctx context.Context) (string, error) {
 	if a.password == nil {
 		text, err := a.input()
 		return strings.TrimSpace(text), err
@@ -171,7 +174,7 @@ func (a *app) typedToken(ctx context.Context) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// errTokenShown refuses a token on the command line.
+// errTokenShown is returned for a token passed on the command line.
 var errTokenShown = clierr.WithHint(errors.New("do not write a token on the command line: every user of this machine can read it there, and the shell keeps it"),
 	"set COFLUX_TOKEN, or log in with 'coflux login', which asks for it; revoke this one with 'coflux tokens revoke' if others use the machine")
 

@@ -25,7 +25,7 @@ const costsHelp = `Adds up the finished attempts of the runs of the last 30 days
 The memory of a run is the most that one of its attempts had, and ≥ means at least. A percentage says how the later half of the runs differs from
 the earlier half, if that is 10 % or more. A workflow that another one has called is a run of its own.`
 
-// costsOptions add up what runs have used.
+// costsOptions implements 'coflux costs', which sums the resource usage of runs.
 type costsOptions struct {
 	runSelection
 	by    string
@@ -82,7 +82,7 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 	return err
 }
 
-// costRows are the lines of the table, with its head and the total.
+// costRows returns the rows of the table, including the header and the total.
 func costRows(doc client.Costs) [][]string {
 	kind, _, _ := strings.Cut(doc.By, ":")
 	rows := [][]string{{strings.ToUpper(kind[:1]) + kind[1:], "Runs", "Processor", "Share", "Median run", "Median memory", "Highest", "Read", "Written"}}
@@ -104,7 +104,7 @@ func costRows(doc client.Costs) [][]string {
 		add(cmp.Or(c.Name, "(none)"), c)
 	}
 	if len(doc.Rows)+doc.More > 1 {
-		doc.Total.CPUTrend, doc.Total.MemoryTrend = nil, nil // they would compare different things
+		doc.Total.CPUTrend, doc.Total.MemoryTrend = nil, nil // trends across different rows are meaningless
 		add("(all)", doc.Total)
 	}
 	return rows

@@ -30,7 +30,7 @@ cron knows nothing of it: remove the lines from the crontab, or both run them. A
 changed since then becomes a new schedule. The command then names the older one, which you have to delete, or the job runs twice.
 `
 
-// importOptions make schedules of a crontab.
+// importOptions implements 'coflux schedules import', which creates schedules from a crontab.
 type importOptions struct{ crontab.Importer }
 
 func (o *importOptions) AddFlags(f *pflag.FlagSet) {
@@ -99,7 +99,7 @@ func (a *app) printImported(out crontab.Result, tabs []crontab.Source) error {
 	return a.printBefore(out)
 }
 
-// printNotes says what may be unexpected about the new schedules.
+// printNotes points out anything that may be unexpected about the new schedules.
 func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
 	var mails []string
 	zones := false
@@ -138,9 +138,9 @@ func (a *app) printBefore(out crontab.Result) error {
 		}
 	}
 	if names := out.Others; len(names) > 0 {
-		const most = 10
-		if len(names) > most+1 {
-			names = append(slices.Clone(names[:most]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-most))
+		const maxNames = 10
+		if len(names) > maxNames+1 {
+			names = append(slices.Clone(names[:maxNames]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-maxNames))
 		}
 		fmt.Fprintln(a.stdout, printable("\nThese schedules of earlier imports go on, although this crontab does not have their commands: "+strings.Join(names, ", ")+
 			". 'coflux schedules delete NAME' ends one that is no longer wanted."))

@@ -107,7 +107,8 @@ func (n *cronNode) updateSchedule(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// importTab imports a crontab from the standard input, and gives the status and all that is printed.
+// importTab imports a crontab from the standard input, and gives the status and all that is
+// printed.
 func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status int, printed string) {
 	t.Helper()
 	a, stdout, stderr := terminalApp(n.fakeNode, 24)
@@ -116,7 +117,8 @@ func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status 
 	return status, stdout.String() + stderr.String()
 }
 
-// If a line has changed since the last import, the import names the schedule of the older line, which would run the job twice.
+// If a line has changed since the last import, the import names the schedule of the older line,
+// which would run the job twice.
 func TestImportEditedCrontab(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)
@@ -184,7 +186,8 @@ func TestImportSays(t *testing.T) {
 	}
 }
 
-// TestImportForNodesOfOneName: a line stays with the node for which it was imported, and each node has its own.
+// TestImportForNodesOfOneName: a line stays with the node for which it was imported, and each node
+// has its own.
 func TestImportForNodesOfOneName(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)

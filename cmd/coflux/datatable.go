@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// dataTable is the beginning of a table. That of a DataFrame was put beside the value by Python.
+// dataTable holds the first rows of a table. For a DataFrame, Python stores it alongside the value.
 type dataTable struct {
 	Columns []json.RawMessage   `json:"columns"`
 	Rows    [][]json.RawMessage `json:"rows"`
@@ -22,11 +22,13 @@ type dataTable struct {
 	Width   int                 `json:"width"` // columns
 }
 
-// shownRows is how many of a list of dicts a terminal gets, as of a DataFrame.
+// shownRows is the maximum number of rows of a list of dicts shown on a terminal, the same as for a
+// DataFrame.
 const shownRows = 100
 
-// printReadable shows a result on a terminal if JSON would hide what it is: a table, a text of several lines, or a dict that has one of them.
-// It says whether it has done so. Programs get every value as JSON.
+// printReadable shows a result on a terminal if JSON would hide what it is: a table, a text of
+// several lines, or a dict that has one of them. It says whether it has done so. Programs get every
+// value as JSON.
 func (a *app) printReadable(ctx context.Context, c *client.Client, head string, r *client.Result) (shown bool, err error) {
 	for r.Result != nil {
 		r = r.Result
@@ -38,13 +40,13 @@ func (a *app) printReadable(ctx context.Context, c *client.Client, head string, 
 	if err != nil {
 		return true, err
 	}
-	value, _ := render.Decode(data) // the caller reports what is not JSON
+	value, _ := render.Decode(data) // the caller reports invalid JSON
 	pairs := dictItems(value)
 	if pairs == nil {
 		pairs = []any{"", value}
 	}
 	for i := 1; i < len(pairs); i += 2 {
-		shown = shown || asDataTable(writer, pairs[i]) != nil || isLines(pairs[i])
+		shown = shown || asDataTable(writer, pairs[i]) != nil || isMultiline(pairs[i])
 	}
 	if !shown {
 		return false, nil
@@ -53,7 +55,7 @@ func (a *app) printReadable(ctx context.Context, c *client.Client, head string, 
 	for i := 0; i < len(pairs) && err == nil; i += 2 {
 		name, part := printable(formatCell(writer, pairs[i])), pairs[i+1]
 		table := asDataTable(writer, part)
-		if table == nil && !isLines(part) {
+		if table == nil && !isMultiline(part) {
 			fmt.Fprintf(a.stdout, "%s: %s\n", name, writer.Any(part))
 			continue
 		}
@@ -72,12 +74,12 @@ func (a *app) printReadable(ctx context.Context, c *client.Client, head string, 
 	return true, cmp.Or(err, writer.Err)
 }
 
-func isLines(v any) bool {
+func isMultiline(v any) bool {
 	text, _ := v.(string)
 	return strings.Contains(strings.TrimRight(text, "\n"), "\n")
 }
 
-// dictItems are the keys and values of a dict in turn, nil for any other value.
+// dictItems returns the alternating keys and values of a dict, or nil for any other value.
 func dictItems(v any) []any {
 	m, _ := v.(map[string]any)
 	if items, _ := m["items"].([]any); m["type"] == "dict" && len(items) > 0 && len(items)%2 == 0 {
@@ -94,7 +96,8 @@ func formatCell(r *render.Renderer, v any) string {
 	return human.OneLine(r.Any(v))
 }
 
-// asDataTable gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
+// asDataTable returns the table that a value is: a DataFrame, or a list of several dicts with the
+// same keys and nothing nested. It is nil for anything else.
 func asDataTable(r *render.Renderer, v any) *dataTable {
 	var t *dataTable
 	if m, ok := v.(map[string]any); ok && m["type"] == "ref" {
@@ -112,7 +115,7 @@ func asDataTable(r *render.Renderer, v any) *dataTable {
 		var columns, row []json.RawMessage
 		for pair := range slices.Chunk(dictItems(record), 2) {
 			value := "null"
-			if n < shownRows { // a value may have to be loaded
+			if n < shownRows { // rendering may have to load the value
 				value = r.Any(pair[1])
 			}
 			if value[0] == '{' || value[0] == '[' {
@@ -133,7 +136,7 @@ func asDataTable(r *render.Renderer, v any) *dataTable {
 	return t
 }
 
-// printDataTable shows a table to a person: as many columns as the terminal has room for.
+// printDataTable prints a table with as many columns as fit the terminal.
 func (a *app) printDataTable(t *dataTable) error {
 	rows := [][]string{formatCells(t.Columns)}
 	for _, row := range t.Rows {
@@ -141,10 +144,10 @@ func (a *app) printDataTable(t *dataTable) error {
 		copy(cells, formatCells(row))
 		rows = append(rows, cells)
 	}
-	room, _ := a.size()
+	available, _ := a.size()
 	columns := 0
 	for _, width := range term.ColumnWidths(rows) {
-		if room -= min(width, term.DefaultMinWidth) + term.ColumnGap; room < -term.ColumnGap && columns > 0 {
+		if available -= min(width, term.DefaultMinWidth) + term.ColumnGap; available < -term.ColumnGap && columns > 0 {
 			break
 		}
 		columns++
@@ -155,17 +158,17 @@ func (a *app) printDataTable(t *dataTable) error {
 	if err := a.table(rows); err != nil {
 		return err
 	}
-	var left []string
+	var omitted []string
 	if len(t.Rows) < t.Total {
-		left = append(left, fmt.Sprintf("%d of %s", len(t.Rows), human.Count(t.Total, "row")))
+		omitted = append(omitted, fmt.Sprintf("%d of %s", len(t.Rows), human.Count(t.Total, "row")))
 	}
 	if all := max(t.Width, len(t.Columns)); columns < all {
-		left = append(left, fmt.Sprintf("%d of %s", columns, human.Count(all, "column")))
+		omitted = append(omitted, fmt.Sprintf("%d of %s", columns, human.Count(all, "column")))
 	}
-	if len(left) == 0 {
+	if len(omitted) == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintln(a.stdout, strings.Join(left, ", "))
+	_, err := fmt.Fprintln(a.stdout, strings.Join(omitted, ", "))
 	return err
 }
 

@@ -47,15 +47,15 @@ The command lists the triggers that it adds and removes. If one looks renamed, i
 Without a terminal it warns, and the trigger starts afresh unless you give --carry-over.
 `
 
-// deployOptions send a project to all nodes.
+// deployOptions implements 'coflux deploy', which sends a project to all nodes.
 type deployOptions struct {
 	name, maxSize string
 	replace       bool
 	watch         bool
-	script        bool // by 'coflux run'
-	repair        bool // by 'coflux fix --done'
+	script        bool // set by 'coflux run'
+	repair        bool // set by 'coflux fix --done'
 	renameOptions
-	last int // the version that --watch has deployed
+	last int // the version that --watch last deployed
 }
 
 func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
@@ -75,7 +75,7 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 	if a.json() {
 		return errors.New("--watch prints no JSON: leave -o json out")
 	}
-	last, said := "", ""
+	last, lastMessage := "", ""
 	for ctx.Err() == nil {
 		now, err := deploy.Stamp(dir)
 		changed := err == nil && now != last
@@ -85,26 +85,26 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 		if errors.Is(err, deploy.ErrOvertaken) {
 			return err
 		}
-		if err != nil && ctx.Err() == nil && (changed || err.Error() != said) {
+		if err != nil && ctx.Err() == nil && (changed || err.Error() != lastMessage) {
 			a.printError(err)
-			said = err.Error()
+			lastMessage = err.Error()
 		}
-		_ = wait.Sleep(ctx, watchPoll) // the loop looks whether it was interrupted
+		_ = wait.Sleep(ctx, watchPoll) // the loop condition checks for cancellation
 	}
 	return nil
 }
 
-// watchPoll is how often --watch looks for changed files.
+// watchPoll is how often --watch checks for changed files.
 const watchPoll = 300 * time.Millisecond
 
-// once deploys a project and prints what came of it.
+// once deploys a project and prints the outcome.
 func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 	began := a.now()
-	most, err := humanize.ParseBytes(o.maxSize)
-	if err != nil || most == 0 || most > 1<<40 {
+	maxSize, err := humanize.ParseBytes(o.maxSize)
+	if err != nil || maxSize == 0 || maxSize > 1<<40 {
 		return fmt.Errorf("%q is not a size: write --max-size 500MB", o.maxSize)
 	}
-	p, err := deploy.ReadProject(dir, o.name, int64(most))
+	p, err := deploy.ReadProject(dir, o.name, int64(maxSize))
 	if err != nil {
 		return err
 	}
@@ -130,14 +130,16 @@ func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 	return a.printDeployment(d, a.now().Sub(began))
 }
 
-// If there is no terminal, the command says what it waits for after lasting, and repeats that every reminderInterval.
+// If there is no terminal, the command says what it waits for after lasting, and repeats that every
+// reminderInterval.
 const (
 	firstReminder    = 10 * time.Second
 	reminderInterval = time.Minute
 )
 
-// progress returns a function that shows what the command does now, or nothing if the text is empty. A terminal has one line for it, which each text
-// replaces. A log gets only what lasts.
+// progress returns a function that shows the command's current activity, or clears it if passed "".
+// On a terminal, each message replaces the previous one on a single line. Otherwise only
+// long-running activities are printed.
 func (a *app) progress() func(string) {
 	if !a.stderrTTY || a.json() {
 		last, stop := "", func() {}
@@ -162,7 +164,7 @@ func (a *app) progress() func(string) {
 	}
 }
 
-// remind prints now and then what the command waits for, until stop is called.
+// remind periodically prints what the command is waiting for, until stop is called.
 func (a *app) remind(text string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var printing sync.WaitGroup
@@ -210,7 +212,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		Now: a.now, Progress: a.progress(), LoadSeen: a.seenVersions,
 		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
 		Introduce: func(send func(client.Renames) error) (*deploy.TriggerChanges, error) {
-			return o.introduce(ctx, a, c, workspace, send)
+			return o.activate(ctx, a, c, workspace, send)
 		},
 	}
 	return d.Deploy(ctx, p)

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Without a terminal, the command says what takes long, and repeats it, so that a CI job shows why it is not over.
+// Without a terminal, the command says what takes long, and repeats it, so that a CI job shows why
+// it is not over.
 func TestALogSaysWhatADeploymentWaitsFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

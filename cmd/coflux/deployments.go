@@ -93,7 +93,7 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 	return []string{name, number, human.FormatTime(v.CreatedAt), by, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", ")}
 }
 
-// rollbackOptions go back to an older version.
+// rollbackOptions implements 'coflux rollback', which reverts to an older version.
 type rollbackOptions struct {
 	to int
 	renameOptions
@@ -114,7 +114,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 		return clierr.WithHint(errors.New("there is no deployment "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
 	var now client.Deployed
-	_, err = o.introduce(ctx, a, c, id, func(renames client.Renames) (err error) {
+	_, err = o.activate(ctx, a, c, id, func(renames client.Renames) (err error) {
 		now, err = c.RollbackWith(ctx, id, args[0], o.to, d.Version, renames)
 		return err
 	})
@@ -132,7 +132,7 @@ func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, 
 	if err != nil {
 		return err
 	}
-	before, _ := c.Triggers(ctx, id, "") // older nodes know none
+	before, _ := c.Triggers(ctx, id, "") // older nodes do not support triggers
 	if err := c.RemoveDeployment(ctx, id, args[0]); err != nil {
 		return err
 	}
@@ -156,8 +156,9 @@ func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, 
 	return nil
 }
 
-// deploymentSchedules gives the schedules that end with a deployment because they are in its code, and those that were made by hand for its workflows.
-func deploymentSchedules(ctx context.Context, c *client.Client, workspace, name string) (declared, made []string, err error) {
+// deploymentSchedules returns the schedules that end with a deployment because they are in its
+// code, and those that were made by hand for its workflows.
+func deploymentSchedules(ctx context.Context, c *client.Client, workspace, name string) (declared, manual []string, err error) {
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, nil, err
@@ -174,8 +175,8 @@ func deploymentSchedules(ctx context.Context, c *client.Client, workspace, name 
 		case s.Declared:
 			declared = append(declared, schedule)
 		default:
-			made = append(made, schedule)
+			manual = append(manual, schedule)
 		}
 	}
-	return declared, made, nil
+	return declared, manual, nil
 }

@@ -16,20 +16,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// renameOptions say what happens to triggers that look renamed by a deployment or a rollback.
+// renameOptions controls what happens to triggers that a deployment or a rollback appears to
+// rename.
 type renameOptions struct {
 	carryOver bool
-	yes       bool // do not ask
+	yes       bool // do not prompt
 }
 
 func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.carryOver, "carry-over", false, "give triggers that look renamed the state and pause of the old ones, without asking")
 }
 
-// introduce calls send to make a version the current one, and reports what that does to triggers. If
-// one looks renamed, it asks or warns first, and calls send again.
-func (o *renameOptions) introduce(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*deploy.TriggerChanges, error) {
-	before, _ := c.Triggers(ctx, workspace, "") // older nodes have none
+// activate calls send to make a version current, and reports the effect on triggers. If a trigger
+// appears to be renamed, it first prompts or warns, and then calls send again.
+func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*deploy.TriggerChanges, error) {
+	before, _ := c.Triggers(ctx, workspace, "") // older nodes do not support triggers
 	err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Code == client.CodeTriggerRenamed {
@@ -57,7 +58,7 @@ func (o *renameOptions) introduce(ctx context.Context, a *app, c *client.Client,
 	return changes, nil
 }
 
-// ask reports whether the triggers that look renamed are to keep their state.
+// ask reports whether the triggers that appear to be renamed should keep their state.
 func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string]client.Trigger) (carryOver bool, err error) {
 	for _, name := range slices.Sorted(maps.Keys(renamed)) {
 		old, effect := before[renamed[name]], "what it has processed can get another run"
@@ -91,7 +92,8 @@ func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string
 	}
 }
 
-// reportTriggers prints and returns the differences, nil if there are none.
+// reportTriggers prints and returns the differences between before and after, or nil if there are
+// none.
 func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.TriggerChanges {
 	changes := &deploy.TriggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
@@ -126,7 +128,8 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.Tr
 	return changes
 }
 
-// changeEffect completes a sentence about a trigger that watches something else, "" if it does not.
+// changeEffect returns the end of the message about a trigger whose source has changed, or "" if it
+// is unchanged.
 func changeEffect(old, s client.Source) string {
 	switch {
 	case old.Kind == s.Kind && slices.Equal(old.What, s.What) && slices.Equal(old.Exclude, s.Exclude):

@@ -34,7 +34,7 @@ const (
 	devDrain     = 10 * time.Second
 )
 
-// devOptions start a mesh on this machine.
+// devOptions implements 'coflux dev', which starts a mesh on this machine.
 type devOptions struct {
 	moduleOptions
 	nodes, concurrency, basePort int
@@ -59,17 +59,17 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	talk := a.stdout
+	out := a.stdout
 	if a.json() {
-		talk = a.stderr
+		out = a.stderr
 	}
 	mesh, err := o.start(a, o.module == "")
 	if err != nil {
 		return err
 	}
-	err = o.up(ctx, a, talk, mesh, target, arguments)
+	err = o.up(ctx, a, out, mesh, target, arguments)
 	if o.keep {
-		fmt.Fprintf(talk, "State and logs are kept in %s\n", mesh.Dir)
+		fmt.Fprintf(out, "State and logs are kept in %s\n", mesh.Dir)
 	}
 	stopping, cancel := context.WithTimeout(context.Background(), devDrain+10*time.Second)
 	defer cancel()
@@ -83,7 +83,8 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	return err
 }
 
-// check splits the arguments behind --run MODULE/TARGET, which may also be written MODULE TARGET.
+// check validates the flags and splits the arguments after --run MODULE/TARGET, which may also be
+// written MODULE TARGET.
 func (o *devOptions) check(args []string) (target string, arguments []string, err error) {
 	if _, err := pyexec.SearchPath(o.path); err != nil {
 		return "", nil, err
@@ -109,7 +110,7 @@ func (o *devOptions) check(args []string) (target string, arguments []string, er
 	return args[0], args[1:], nil
 }
 
-func (o *devOptions) start(a *app, usualPorts bool) (*localmesh.Mesh, error) {
+func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	repos, required := o.repos, []string{}
 	if o.module != "" {
 		required = append(required, o.module)
@@ -119,34 +120,35 @@ func (o *devOptions) start(a *app, usualPorts bool) (*localmesh.Mesh, error) {
 	}
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
-		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, UsualPorts: usualPorts,
+		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, UsualPorts: defaultPorts,
 		Drain: devDrain, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
 }
 
-// up waits for the mesh, shows it, and runs the workflow or waits for Ctrl-C.
-func (o *devOptions) up(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
+// up waits for the mesh to be ready and prints its nodes. It then runs the workflow or waits for
+// Ctrl-C.
+func (o *devOptions) up(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
 	start := time.Now()
-	fmt.Fprintf(talk, "Starting %s in %s\n", human.Count(o.nodes, "node"), mesh.Dir)
+	fmt.Fprintf(out, "Starting %s in %s\n", human.Count(o.nodes, "node"), mesh.Dir)
 	if err := mesh.Ready(ctx, readyTimeout); err != nil {
 		if ctx.Err() != nil {
 			return clierr.Failed(errors.New("interrupted while starting"))
 		}
 		return err
 	}
-	if err := printMesh(ctx, a, talk, mesh); err != nil {
+	if err := printMesh(ctx, a, out, mesh); err != nil {
 		return err
 	}
-	fmt.Fprintf(talk, "Ready after %s\n", human.FormatElapsed(time.Since(start)))
+	fmt.Fprintf(out, "Ready after %s\n", human.FormatElapsed(time.Since(start)))
 	if o.module != "" {
-		return o.runOnce(ctx, a, talk, mesh, target, arguments)
+		return o.runOnce(ctx, a, out, mesh, target, arguments)
 	}
-	o.stay(ctx, a, talk, mesh)
+	o.keepRunning(ctx, a, out, mesh)
 	return nil
 }
 
 // printMesh prints a line per node.
-func printMesh(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh) error {
+func printMesh(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) error {
 	doc, err := mesh.Nodes[0].Client.Nodes(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to list nodes: %w", err)
@@ -161,34 +163,35 @@ func printMesh(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh
 		}
 	}
 	b := *a
-	b.stdout, b.stdoutTTY = talk, false // the rows have no head, and all of them matter
+	b.stdout, b.stdoutTTY = out, false // the rows have no header, and all of them matter
 	if err := b.table(rows); err != nil {
 		return err
 	}
-	fmt.Fprint(talk, moduleErrors(doc.Value.Nodes))
+	fmt.Fprint(out, moduleErrors(doc.Value.Nodes))
 	return nil
 }
 
-// suggest says what to do with the mesh.
-func (o *devOptions) suggest(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh) {
+// suggest prints commands to try with the mesh.
+func (o *devOptions) suggest(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) {
 	coflux := a.program(mesh.Nodes[0].Client)
 	submit := coflux + " manifests inspect"
 	if workflow := firstWorkflow(ctx, mesh); workflow != "" {
 		submit = coflux + " submit " + workflow
 	}
-	fmt.Fprintf(talk, "\nTry, in another terminal:\n  %s\n", submit)
+	fmt.Fprintf(out, "\nTry, in another terminal:\n  %s\n", submit)
 	if len(mesh.Nodes) > 2 {
-		fmt.Fprintf(talk, "  kill -9 %d        # ends %s; durable runs and the mesh go on\n", mesh.Nodes[2].PID(), mesh.Nodes[2].Name)
+		fmt.Fprintf(out, "  kill -9 %d        # ends %s; durable runs and the mesh go on\n", mesh.Nodes[2].PID(), mesh.Nodes[2].Name)
 	}
 	if workspace, err := mesh.WorkspaceID(ctx); err == nil {
 		if text := pausedTriggers(ctx, mesh.Nodes[0].Client, workspace, coflux); text != "" {
-			fmt.Fprintf(talk, "\n%s\n", text)
+			fmt.Fprintf(out, "\n%s\n", text)
 		}
 	}
-	fmt.Fprintf(talk, "\nOpen http://%s/ to see the runs. The nodes log to %s\nCtrl-C stops them.\n", mesh.Nodes[0].HTTP, filepath.Join(mesh.Dir, "*.log"))
+	fmt.Fprintf(out, "\nOpen http://%s/ to see the runs. The nodes log to %s\nCtrl-C stops them.\n", mesh.Nodes[0].HTTP, filepath.Join(mesh.Dir, "*.log"))
 }
 
-// firstWorkflow names a workflow of the mesh and its required parameters; "" if there is none.
+// firstWorkflow returns the name and required parameters of one of the mesh's workflows, or "" if
+// there is none.
 func firstWorkflow(ctx context.Context, mesh *localmesh.Mesh) string {
 	workspace, err := mesh.WorkspaceID(ctx)
 	if err != nil {
@@ -216,9 +219,9 @@ func firstWorkflow(ctx context.Context, mesh *localmesh.Mesh) string {
 	return slices.Min(all)
 }
 
-// stay keeps the mesh up until Ctrl-C and tells when a node ends.
-func (o *devOptions) stay(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh) {
-	o.suggest(ctx, a, talk, mesh)
+// keepRunning keeps the mesh up until Ctrl-C, and prints a message when a node exits.
+func (o *devOptions) keepRunning(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) {
+	o.suggest(ctx, a, out, mesh)
 	ended := make(chan *localmesh.Node)
 	for _, n := range mesh.Nodes {
 		go func() {
@@ -236,7 +239,7 @@ func (o *devOptions) stay(ctx context.Context, a *app, talk io.Writer, mesh *loc
 	for left := len(mesh.Nodes); left > 0; {
 		select {
 		case <-ctx.Done():
-			fmt.Fprintln(talk, "\nStopping")
+			fmt.Fprintln(out, "\nStopping")
 			return
 		case n := <-ended:
 			left--
@@ -244,13 +247,13 @@ func (o *devOptions) stay(ctx context.Context, a *app, talk io.Writer, mesh *loc
 			if n.Err() != nil {
 				how = n.Err().Error()
 			}
-			fmt.Fprintf(talk, "Node %s (pid %d) ended: %s\n", n.Name, n.PID(), how)
+			fmt.Fprintf(out, "Node %s (pid %d) ended: %s\n", n.Name, n.PID(), how)
 		}
 	}
 }
 
-// runOnce runs the workflow through a node that does not lead and shows what happens.
-func (o *devOptions) runOnce(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
+// runOnce runs the workflow through a follower and shows its progress.
+func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
 	leader, via, err := mesh.Leader(ctx)
 	if err != nil {
 		return err
@@ -268,18 +271,19 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, talk io.Writer, mesh *
 	if via != leader {
 		through += fmt.Sprintf(", the leader is %s", leader.Name)
 	}
-	fmt.Fprintf(talk, "\nRun %s of %s/%s, %s\n", got.RunID, o.module, target, through)
-	defer settle(ctx, a, mesh)
-	return a.showRun(ctx, talk, via.Client, workspace, got.RunID)
+	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", got.RunID, o.module, target, through)
+	defer awaitMeshIdle(ctx, a, mesh)
+	return a.showRun(ctx, out, via.Client, workspace, got.RunID)
 }
 
-// settle waits for the threads and exit handlers that still work after the result, as Python does at the end of a script.
-func settle(ctx context.Context, a *app, mesh *localmesh.Mesh) {
-	told, began := false, time.Now()
+// awaitMeshIdle waits for threads and exit handlers that are still running after the result, as
+// Python does at the end of a script.
+func awaitMeshIdle(ctx context.Context, a *app, mesh *localmesh.Mesh) {
+	notified, began := false, time.Now()
 	for _, n := range mesh.Nodes {
 		for busy(ctx, n) {
-			if !told && time.Since(began) > 2*time.Second {
-				told = true
+			if !notified && time.Since(began) > 2*time.Second {
+				notified = true
 				fmt.Fprintln(a.stderr, "Threads or exit handlers of the run still work; Ctrl-C ends them")
 			}
 			select {
@@ -291,7 +295,7 @@ func settle(ctx context.Context, a *app, mesh *localmesh.Mesh) {
 	}
 }
 
-// busy tells whether a node runs something.
+// busy reports whether a node is running any execution.
 func busy(ctx context.Context, n *localmesh.Node) bool {
 	doc, err := n.Client.Nodes(ctx)
 	if err != nil {
@@ -300,11 +304,11 @@ func busy(ctx context.Context, n *localmesh.Node) bool {
 	return slices.ContainsFunc(doc.Value.Nodes, func(info client.Node) bool { return info.Name == n.Name && info.Used != nil && *info.Used > 0 })
 }
 
-// showRun shows a run while it happens, its output and its result.
-func (a *app) showRun(ctx context.Context, talk io.Writer, c *client.Client, workspace, run string) error {
+// showRun shows the progress and output of a run, and then its result.
+func (a *app) showRun(ctx context.Context, out io.Writer, c *client.Client, workspace, run string) error {
 	live, stop := a.follow(ctx, c, workspace, run, newOutput(c, workspace, run))
 	defer stop()
-	doc, err := a.watch(ctx, c, workspace, run, newDevView(a, talk, run, live), allDone)
+	doc, err := a.watch(ctx, c, workspace, run, newDevView(a, out, run, live), allDone)
 	switch {
 	case ctx.Err() != nil:
 		return clierr.Failed(fmt.Errorf("interrupted: run %s was left unfinished", run))
@@ -332,6 +336,6 @@ func (a *app) showRun(ctx context.Context, talk io.Writer, c *client.Client, wor
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(talk, "Result: %s\n", printable(text))
+	fmt.Fprintf(out, "Result: %s\n", printable(text))
 	return nil
 }

@@ -15,21 +15,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// newDevView shows the steps as a live tree on a terminal, as lines elsewhere; both with the output.
-func newDevView(a *app, talk io.Writer, run string, live *liveRun) runView {
+// newDevView returns a view that shows the steps as a live tree on a terminal, and as lines
+// otherwise. Both include the run's output.
+func newDevView(a *app, out io.Writer, run string, live *liveRun) runView {
 	if a.stdoutTTY && !a.json() {
 		return a.newTreeView(run, live)
 	}
-	return &devLines{run: run, out: talk, live: live, start: a.now(), told: map[string]string{}}
+	return &devLines{run: run, out: out, live: live, start: a.now(), printed: map[string]string{}}
 }
 
 // devLines prints a line when a step starts and when it ends, and each line of output.
 type devLines struct {
-	run   string
-	out   io.Writer
-	live  *liveRun
-	start time.Time
-	told  map[string]string // execution or question, or the reason why one is queued -> what was said of it
+	run     string
+	out     io.Writer
+	live    *liveRun
+	start   time.Time
+	printed map[string]string // last state printed, by execution ID, question ID or queue reason
 }
 
 func (v *devLines) update(doc *client.Run, _ []string) {
@@ -39,7 +40,7 @@ func (v *devLines) update(doc *client.Run, _ []string) {
 	for _, id := range ids {
 		s := doc.Steps[id]
 		latest, _ := s.Latest()
-		for attempt := 1; attempt <= latest; attempt++ { // a retry comes together with the failure before it
+		for attempt := 1; attempt <= latest; attempt++ { // a retry arrives together with the preceding failure
 			if e := s.Executions[strconv.Itoa(attempt)]; e != nil {
 				v.attempt(s, attempt, e)
 			}
@@ -47,17 +48,17 @@ func (v *devLines) update(doc *client.Run, _ []string) {
 	}
 }
 
-// attempt tells how an attempt stands, once.
+// attempt prints the state of an attempt, unless it was already printed.
 func (v *devLines) attempt(s *client.Step, attempt int, e *client.Execution) {
 	state := runview.State(e)
 	word := map[string]string{"running": "started", "done": "done", "failed": "failed"}[state]
 	if state == "followed" {
 		word = e.Result.Type
 	}
-	if word == "" || v.told[e.ExecutionID] == state {
+	if word == "" || v.printed[e.ExecutionID] == state {
 		return
 	}
-	v.told[e.ExecutionID] = state
+	v.printed[e.ExecutionID] = state
 	l := term.Line{term.Plain(fmt.Sprintf("%8s  %d:%d %s/%s  %s", human.FormatElapsed(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, word))}
 	if e.Node != nil {
 		l = append(l, term.Plain(" on "+*e.Node))
@@ -76,7 +77,7 @@ func (v *devLines) attempt(s *client.Step, attempt int, e *client.Execution) {
 	fmt.Fprintln(v.out, l.Render(0, false))
 }
 
-// lastChange is when the latest attempt ended, or else when it began.
+// lastChange returns the time at which the latest attempt ended, or else at which it started.
 func lastChange(s *client.Step) int64 {
 	switch _, e := s.Latest(); {
 	case e == nil:
@@ -91,18 +92,18 @@ func lastChange(s *client.Step) int64 {
 func (v *devLines) tick(doc *client.Run, now time.Time) {
 	v.output(doc)
 	for _, q := range v.live.questions.all() {
-		if v.told[q.id] == "" {
-			v.told[q.id] = "asked"
+		if v.printed[q.id] == "" {
+			v.printed[q.id] = "asked"
 			fmt.Fprintln(v.out, printable(v.live.questions.text(q)))
 		}
 	}
 	for _, id := range runview.SortedSteps(doc) {
 		s := doc.Steps[id]
 		attempt, e := s.Latest()
-		if !runview.Stuck(e, now) || v.told[e.Reason] != "" {
+		if !runview.Stuck(e, now) || v.printed[e.Reason] != "" {
 			continue
 		}
-		v.told[e.Reason] = "queued" // once, however many steps wait for the same
+		v.printed[e.Reason] = "queued" // print each reason once, however many steps share it
 		l := term.Line{term.Plain(fmt.Sprintf("%8s  %d:%d %s/%s  queued: %s", human.FormatElapsed(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, e.Reason))}
 		fmt.Fprintln(v.out, l.Render(0, false))
 	}

@@ -74,7 +74,8 @@ func snippets(t *testing.T) (all []snippet) {
 	return all
 }
 
-// Every command in the documents exists, and takes the flags and as many arguments as are written there.
+// Every command in the documents exists, and takes the flags and as many arguments as are written
+// there.
 func TestCommandsInDocuments(t *testing.T) {
 	t.Parallel()
 	found := 0
@@ -138,7 +139,8 @@ func flagsOf(t *testing.T, s snippet) string {
 // before is what stands before a command: the sign of a shell or the times of cron, and the user.
 var before = regexp.MustCompile(`(?m)^((\$|[\d*/,-]+( [\d*/,-]+){4}) +)?(sudo( -u \w+)? )?`)
 
-// commandsIn finds the calls of our programs in what a shell would run. What no shell understands, such as the output of a command, has none.
+// commandsIn finds the calls of our programs in what a shell would run. What no shell understands,
+// such as the output of a command, has none.
 func commandsIn(code string) (all [][]string) {
 	quiet := &expand.Config{CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error { _, err := io.WriteString(w, "x"); return err }}
 	for line := range strings.Lines(strings.ReplaceAll(before.ReplaceAllString(code, ""), "\\\n", " ")) {
@@ -168,7 +170,8 @@ func commandsIn(code string) (all [][]string) {
 	return all
 }
 
-// checkCommand says what is wrong with a command. Where a sentence only names it, it needs no arguments.
+// checkCommand says what is wrong with a command. Where a sentence only names it, it needs no
+// arguments.
 func checkCommand(args []string, sentence bool) error {
 	if args[0] == "coflux-node" {
 		var errs strings.Builder
@@ -197,7 +200,8 @@ func checkCommand(args []string, sentence bool) error {
 	return c.checkArgs(flags.NArg())
 }
 
-// example is a module with a workflow, and what a call of that gives. A block of Python in a document is one if it is a whole module. Its mark says the rest, all in JSON:
+// example is a module with a workflow, and what a call of that gives. A block of Python in a
+// document is one if it is a whole module. Its mark says the rest, all in JSON:
 //
 //	```python shop.ship(7, "Joe") == "shipped", answering true
 type example struct {

@@ -18,7 +18,7 @@ answers clients. The drain lasts through restarts, until 'coflux nodes back'. A 
 
 Durable workflows that only wait do not count as running, because they go on elsewhere when the node stops.`
 
-// nodesDrainOptions keep new work away from a node.
+// nodesDrainOptions implements 'coflux nodes drain', which stops a node from taking new work.
 type nodesDrainOptions struct{ wait bool }
 
 func (o *nodesDrainOptions) AddFlags(f *pflag.FlagSet) {
@@ -29,7 +29,7 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 	if err := c.DrainNode(ctx, args[0], false); err != nil {
 		return fmt.Errorf("failed to drain node %s: %w", args[0], err)
 	}
-	for said := -1; ; {
+	for lastBusy := -1; ; {
 		doc, err := c.Nodes(ctx)
 		if err != nil {
 			return fmt.Errorf("node %s is drained, but what runs there is not known: %w", args[0], err)
@@ -43,13 +43,13 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 			_, drained := doc.Value.Drains[n.Name]
 			return n.State == "alive" && !drained
 		}
-		if said < 0 && !slices.ContainsFunc(doc.Value.Nodes, takesWork) {
+		if lastBusy < 0 && !slices.ContainsFunc(doc.Value.Nodes, takesWork) {
 			a.say("all nodes are drained now: new runs wait, unless a worker takes them")
 		}
-		if drain.Busy != said {
+		if drain.Busy != lastBusy {
 			a.note("%s takes no new work until 'coflux nodes back %s'. %s", printable(name), printable(name), formatBusy(drain))
 		}
-		if said = drain.Busy; said == 0 || !o.wait {
+		if lastBusy = drain.Busy; lastBusy == 0 || !o.wait {
 			if a.json() {
 				return a.printJSONValue(drain)
 			}

@@ -18,22 +18,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// Exit statuses, by which a script decides what to do. node/docs/scripts.md explains them.
+// Exit statuses, which scripts can act on. They are documented in node/docs/scripts.md.
 const (
-	statusFailed   = 1 // what was asked for did not work out: a run has failed, a file cannot be written
-	statusWrong    = 2 // the command, a setting or a name is wrong: the same command would fail again
-	statusNoAnswer = 3 // no node answered in time, or the mesh has no majority: trying again may help
+	statusFailed   = 1 // the operation failed: a run failed, or a file cannot be written
+	statusUsage    = 2 // invalid command, setting or name: a retry would fail too
+	statusNoAnswer = 3 // no node responded in time, or the mesh has no quorum: a retry may help
 )
 
-// errQuiet ends a command with the status 1 after it has said everything itself.
+// errQuiet makes a command exit with status 1 after it has printed its own messages.
 var errQuiet = errors.New("failed")
 
-// exitError ends the process with the status of a program that was run.
+// exitError makes the process exit with the status of a program that it ran.
 type exitError struct{ code int }
 
 func (e *exitError) Error() string { return fmt.Sprintf("exit status %d", e.code) }
 
-// usageError is a mistake in the flags or arguments of a command.
+// usageError is an error in the flags or arguments of a command.
 type usageError struct {
 	cmd *command // nil if no command was found
 	msg string
@@ -41,10 +41,11 @@ type usageError struct {
 
 func (e *usageError) Error() string { return e.msg }
 
-// windowsRefused is WSAECONNREFUSED. No other system has an error of this number.
+// windowsRefused is WSAECONNREFUSED. No other system uses this error number.
 const windowsRefused = syscall.Errno(10061)
 
-// exitStatus is the exit status after an error. Most errors that a command makes itself are about what was typed.
+// exitStatus is the exit status after an error. Most errors that a command makes itself are about
+// what was typed.
 func exitStatus(err error) int {
 	var exit *exitError
 	var refused *client.Error
@@ -61,35 +62,35 @@ func exitStatus(err error) int {
 	case errors.As(err, &refused) && refused.Status >= 500:
 		return statusFailed
 	case errors.As(err, &refused):
-		return statusWrong
+		return statusUsage
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.Is(err, trust.ErrOtherMesh), errors.Is(err, trust.ErrClock):
-		return statusWrong
-	case errors.As(err, new(*fs.PathError)), errors.As(err, new(*os.LinkError)): // before network: the numbers in them count as such errors, too
+		return statusUsage
+	case errors.As(err, new(*fs.PathError)), errors.As(err, new(*os.LinkError)): // must precede net.Error, which their errno values also implement
 		if errors.Is(err, fs.ErrNotExist) {
-			return statusWrong
+			return statusUsage
 		}
 		return statusFailed
 	case errors.As(err, new(*client.SilentError)), errors.As(err, new(*client.LostError)), errors.As(err, &network), errors.Is(err, context.DeadlineExceeded):
 		return statusNoAnswer
 	}
-	return statusWrong
+	return statusUsage
 }
 
-// errorDocument is what -o json gives of an error, on stderr.
+// errorDocument is the form in which -o json prints an error on stderr.
 type errorDocument struct {
-	Error   string          `json:"error"` // a code
+	Error   string          `json:"error"` // error code
 	Message string          `json:"message"`
 	Hint    string          `json:"hint,omitempty"`
 	Details json.RawMessage `json:"details,omitempty"`
 }
 
-// codes of errors that no node has refused, by exit status.
-var codes = map[int]string{statusFailed: "failed", statusWrong: "wrong_call", statusNoAnswer: "no_answer"}
+// errorCodes maps exit statuses to the codes of errors that are not refusals by a node.
+var errorCodes = map[int]string{statusFailed: "failed", statusUsage: "wrong_call", statusNoAnswer: "no_answer"}
 
 func (a *app) printError(err error) {
 	text, hint := clierr.Message(err), hintFor(err)
 	if a.json() {
-		doc := errorDocument{Error: codes[exitStatus(err)], Message: text, Hint: hint}
+		doc := errorDocument{Error: errorCodes[exitStatus(err)], Message: text, Hint: hint}
 		if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" {
 			doc.Error, doc.Details = refused.Code, refused.Details
 		}

@@ -29,7 +29,8 @@ func TestExamplesInDocuments(t *testing.T) {
 	runExamples(t, all, "--path", dir, "--repo", "documents")
 }
 
-// The examples of the repository run. COFLUX_TEST_PYTHON names an interpreter that has the packages which some of them need.
+// The examples of the repository run. COFLUX_TEST_PYTHON names an interpreter that has the packages
+// which some of them need.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("COFLUX_SLOW") == "" {

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// The node that a submission goes to dies in the middle of it. The command goes on with another node, which it was told of before.
+// The node that a submission goes to dies in the middle of it. The command goes on with another
+// node, which it was told of before.
 func TestSubmitSurvivesItsNode(t *testing.T) {
 	t.Parallel()
 	other := newFakeNode()

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// fakeNode answers the HTTP interface from a table of documents. A request with project "minority" finds
-// no quorum.
+// fakeNode answers the HTTP interface from a table of documents. A request with project "minority"
+// finds no quorum.
 type fakeNode struct {
 	*httptest.Server
 	mu        sync.Mutex
@@ -31,7 +31,8 @@ const (
 		"frames":[{"file":"repo.py","line":9,"name":"my_workflow","code":"check(name)"},{"file":"repo.py","line":4,"name":"check","code":null}]}}`
 )
 
-// fakeStep is a step with one attempt per result; "" = without result, "queued" = not given to a node.
+// fakeStep is a step with one attempt per result; "" = without result, "queued" = not given to a
+// node.
 func fakeStep(run string, n int, target, parent, children string, results ...string) string {
 	var executions []string
 	for i, r := range results {
@@ -368,8 +369,8 @@ func (n *fakeNode) create(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, `{"id":"W9"}`)
 }
 
-// change notes a change. The first workspace cannot be archived, another one is based on it; only the first run's steps
-// can be run again.
+// change notes a change. The first workspace cannot be archived, another one is based on it; only
+// the first run's steps can be run again.
 func (n *fakeNode) change(w http.ResponseWriter, r *http.Request) {
 	var body map[string]any
 	_ = json.NewDecoder(r.Body).Decode(&body)

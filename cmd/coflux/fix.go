@@ -36,7 +36,8 @@ If the step has succeeded on this machine, --done would run it once more in the 
 With --done, a workflow that was durable already keeps its finished steps. For others, the command names the steps that would run again, and asks.
 `
 
-// fixOptions run a step of a run on this machine, and let the run go on with repaired code.
+// fixOptions implements 'coflux fix', which runs a step on this machine and continues its run with
+// the fixed code.
 type fixOptions struct {
 	continueOptions
 	done, noRun, current bool
@@ -88,15 +89,17 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	return a.debugStep(b)
 }
 
-// outdatedPatience is how long a step that needs no mesh waits for one.
-const outdatedPatience = 2 * time.Second
+// outdatedCheckTimeout is how long warnIfOutdated waits for the mesh, which the step itself does
+// not need.
+const outdatedCheckTimeout = 2 * time.Second
 
-// warnIfOutdated says that other code was deployed since the step was fetched, so that nobody works on a change which --done will refuse. Without a mesh, it says nothing.
+// warnIfOutdated warns if other code was deployed since the step was fetched, so that the user does
+// not work on a change that --done will refuse. It prints nothing if the mesh is unreachable.
 func (a *app) warnIfOutdated(ctx context.Context, b *fix.Folder) {
 	if b.Deployment == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, outdatedPatience)
+	ctx, cancel := context.WithTimeout(ctx, outdatedCheckTimeout)
 	defer cancel()
 	c, workspace, err := a.folderWorkspace(ctx, b)
 	if err != nil {
@@ -113,7 +116,8 @@ func (a *app) warnIfOutdated(ctx context.Context, b *fix.Folder) {
 	}
 }
 
-// folderWorkspace gives the workspace from which the step was fetched, unless the user names another.
+// folderWorkspace returns the workspace from which the step was fetched, unless the user names
+// another.
 func (a *app) folderWorkspace(ctx context.Context, b *fix.Folder) (*client.Client, string, error) {
 	if !a.opts.workspaceSet {
 		a.opts.workspace = b.Workspace
@@ -121,14 +125,15 @@ func (a *app) folderWorkspace(ctx context.Context, b *fix.Folder) (*client.Clien
 	return a.workspace(ctx)
 }
 
-// debugStep runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
+// debugStep runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the
+// process from here.
 func (a *app) debugStep(b *fix.Folder) error {
 	cmd := exec.Command(b.Python, filepath.Join(b.Dir, fix.DebugScript))
 	if b.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
 		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", b.HashSeed))
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
-	if a.password != nil { // there is a terminal
+	if a.password != nil { // stdin is a terminal
 		cmd.Args, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(cmd.Args, "--pdb"), os.Stdin, os.Stdout, os.Stderr
 	}
 	err := cmd.Run()
@@ -155,7 +160,8 @@ func (a *app) debugStep(b *fix.Folder) error {
 	return err
 }
 
-// finish deploys what was changed, and lets the run go on. It asks before it changes anything.
+// finish deploys the changes and continues the run. It asks for confirmation before it changes
+// anything.
 func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 	c, workspace, err := a.folderWorkspace(ctx, b)
 	if err != nil {
@@ -176,12 +182,12 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 	if err != nil {
 		return err
 	}
-	did := ""
+	message := ""
 	if local != nil {
 		if err := local.Upload(ctx, c, b); err != nil {
 			return err
 		}
-		r.ResultValue, did = local.Value, fmt.Sprintf("Step %s, %s, has the result that it had on this machine.", b.Step, found.Target)
+		r.ResultValue, message = local.Value, fmt.Sprintf("Step %s, %s, has the result that it had on this machine.", b.Step, found.Target)
 	}
 	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
@@ -191,10 +197,11 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 	} else if err := a.deployFix(ctx, b, c, workspace); err != nil {
 		return err
 	}
-	return o.continueRun(ctx, a, c, workspace, r, did)
+	return o.continueRun(ctx, a, c, workspace, r, message)
 }
 
-// deployFix sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.
+// deployFix sends the code of the folder if it was changed, unless that would take back what was
+// deployed meanwhile.
 func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, workspace string) error {
 	began := a.now()
 	p, err := b.Project()

@@ -101,10 +101,10 @@ func TestRepairOnARealNode(t *testing.T) {
 	run(t, host, "deploy", filepath.Join(dir, "shop"))
 
 	id, stale := fail("shop/report"), fail("shop/report")
-	mended := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
+	fixed := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
 	see(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
 	see(1, "No debugger opens, because there is no terminal", "fix", id, "--dir", dir)
-	write("fix-"+id+"/code/shop.py", mended)
+	write("fix-"+id+"/code/shop.py", fixed)
 	see(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
 	see(0, "takes it back: shop.py", "fix", id, "--dir", dir, "--done")
 	see(0, "45", "runs", "result", id)
@@ -115,7 +115,7 @@ func TestRepairOnARealNode(t *testing.T) {
 	}
 	see(0, "version 2 of shop is current by now", "fix", stale, "--dir", dir, "--no-run")
 	see(0, "warning: version 2 of shop was deployed meanwhile", "fix", stale, "--dir", dir, "--no-run")
-	write("fix-"+stale+"/code/shop.py", mended+"# another change\n")
+	write("fix-"+stale+"/code/shop.py", fixed+"# another change\n")
 	see(2, "would take that back", "fix", stale, "--dir", dir, "--done")
 
 	id = gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", "shop/idle"), "runId").String()

@@ -14,33 +14,35 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 )
 
-// negative matches numbers with a minus, and no flag: none begins with a digit.
-var negative = regexp.MustCompile(`^-\.?\d`)
+// negativeNumber matches negative numbers. It matches no flag, since no flag begins with a digit.
+var negativeNumber = regexp.MustCompile(`^-\.?\d`)
 
-// isNumber stands before a negative number while flags are parsed. No word of a command line can contain it.
-const isNumber = "\x00"
+// numberMarker is prepended to negative numbers while flags are parsed. It cannot occur in a
+// command-line argument.
+const numberMarker = "\x00"
 
-// parse sets the flags in the words behind a command's name, and gives its arguments. Negative numbers are arguments.
+// parse parses the flags in the words after a command's name and returns the positional arguments.
+// Negative numbers count as arguments.
 func (c *command) parse(flags *pflag.FlagSet, words []string) (args []string, err error) {
 	words = slices.Clone(words)
 	for i := 0; i < len(words) && words[i] != "--"; i++ {
 		switch {
-		case negative.MatchString(words[i]):
-			words[i] = isNumber + words[i]
+		case negativeNumber.MatchString(words[i]):
+			words[i] = numberMarker + words[i]
 		case valueFollows(flags, words[i]):
 			i++
 		}
 	}
 	if err := flags.Parse(words); err != nil {
-		return nil, c.wrongFlag(flags, err)
+		return nil, c.flagError(flags, err)
 	}
 	for _, arg := range flags.Args() {
-		args = append(args, strings.TrimPrefix(arg, isNumber))
+		args = append(args, strings.TrimPrefix(arg, numberMarker))
 	}
 	return args, nil
 }
 
-// valueFollows tells whether a word is a flag whose value is the next word.
+// valueFollows reports whether word is a flag whose value is the next word.
 func valueFollows(flags *pflag.FlagSet, word string) bool {
 	if name, long := strings.CutPrefix(word, "--"); long {
 		f := flags.Lookup(name)
@@ -49,15 +51,16 @@ func valueFollows(flags *pflag.FlagSet, word string) bool {
 	letters, short := strings.CutPrefix(word, "-")
 	for i := 0; short && i < len(letters); i++ {
 		f := flags.ShorthandLookup(letters[i : i+1])
-		if f == nil || f.NoOptDefVal == "" { // the rest of the word is its value, if there is a rest
+		if f == nil || f.NoOptDefVal == "" { // the rest of the word, if any, is its value
 			return f != nil && i == len(letters)-1
 		}
 	}
 	return false
 }
 
-// wrongFlag says what is wrong with a flag, and how to write it if it is an argument of a workflow.
-func (c *command) wrongFlag(flags *pflag.FlagSet, err error) error {
+// flagError explains an invalid flag, with a hint on how to write it if it is an argument of a
+// workflow.
+func (c *command) flagError(flags *pflag.FlagSet, err error) error {
 	explained := flaghint.Explain(flags, err)
 	var unknown *pflag.NotExistError
 	before, _, takesArguments := strings.Cut(c.args, " [ARGUMENT")

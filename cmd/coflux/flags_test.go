@@ -8,7 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Among commands with one first word, a flag of one name takes a value with all or with none, so that it may stand between the words.
+// Among commands with one first word, a flag of one name takes a value with all or with none, so
+// that it may stand between the words.
 func TestFlagsAgree(t *testing.T) {
 	t.Parallel()
 	takes := map[string]string{}

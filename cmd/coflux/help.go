@@ -19,7 +19,7 @@ One minute to a result, on Linux:
   coflux-node    # a first workflow, on three nodes
 `
 
-// printOverview names the commonest commands.
+// printOverview lists the most common commands.
 func (a *app) printOverview() {
 	a.note("coflux starts workflows on a mesh of nodes, and shows what came of them.\n")
 	for _, g := range groups() {
@@ -30,7 +30,7 @@ func (a *app) printOverview() {
 	a.note("\n'coflux help COMMAND' explains a command, and 'coflux help all' lists all of them.")
 }
 
-// printHelp explains one command, or all.
+// printHelp prints the help for cmd, or for all commands if cmd is nil.
 func (a *app) printHelp(cmd *command) {
 	width := a.helpWidth()
 	var b strings.Builder
@@ -43,7 +43,7 @@ func (a *app) printHelp(cmd *command) {
 			b.WriteString("\nMore commands:\n" + commandList(commands(), cmd.name+" ", width))
 		}
 		if !cmd.rawArgs {
-			b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Shown((&globalOptions{}).flags())...))
+			b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&globalOptions{}).flags())...))
 		}
 		fmt.Fprint(a.stdout, b.String())
 		return
@@ -52,23 +52,23 @@ func (a *app) printHelp(cmd *command) {
 	for _, g := range groups() {
 		b.WriteString("\n" + g.title + ":\n" + commandList(g.commands, "", width))
 	}
-	b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Shown((&globalOptions{}).flags())...))
+	b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&globalOptions{}).flags())...))
 	b.WriteString("\n" + flaghelp.Prose(helpTail, width))
 	fmt.Fprint(a.stdout, b.String())
 }
 
-// helpWidth is how wide a help text is.
+// helpWidth returns the width at which help text is wrapped.
 func (a *app) helpWidth() int {
 	if !a.stdoutTTY {
-		return flaghelp.Usual
+		return flaghelp.DefaultWidth
 	}
 	width, _ := a.size()
-	return min(width, flaghelp.Usual)
+	return min(width, flaghelp.DefaultWidth)
 }
 
 func (a *app) printGroup(word string) {
 	text := ""
-	if listing(word) != nil {
+	if listCommandFor(word) != nil {
 		text = fmt.Sprintf("\n'coflux %s' alone lists them.\n", word)
 	}
 	fmt.Fprintf(a.stdout, "Usage:\n  coflux %s COMMAND [flags]\n\nCommands:\n%s%s", word, commandList(commands(), word+" ", a.helpWidth()), text)
@@ -91,7 +91,7 @@ func formatUsage(cmd *command, width int) string {
 	own := newFlagSet(cmd.name)
 	cmd.options().AddFlags(own)
 	if own.HasAvailableFlags() {
-		b.WriteString("\nFlags:\n" + flaghelp.Text(width, flaghelp.Shown(own)...))
+		b.WriteString("\nFlags:\n" + flaghelp.Text(width, flaghelp.Visible(own)...))
 	}
 	return b.String()
 }

@@ -36,14 +36,14 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 		rows = append(rows, []string{w.Name, strconv.Itoa(w.Runs), strconv.Itoa(w.Packs), human.FormatSize(float64(w.Bytes)), oldest, strconv.Itoa(w.Removed),
 			human.FormatDuration(w.KeepMs), fmt.Sprintf("%d runs, %s", w.KeepRuns, human.FormatSize(float64(w.KeepBytes)))})
 		for _, name := range slices.Sorted(maps.Keys(w.Workflows)) {
-			age, most := "", ""
+			age, maxRuns := "", ""
 			if k := w.Workflows[name].KeepMs; k != nil {
 				age = human.FormatDuration(*k)
 			}
 			if k := w.Workflows[name].KeepRuns; k != nil {
-				most = fmt.Sprintf("%d runs", *k)
+				maxRuns = fmt.Sprintf("%d runs", *k)
 			}
-			rows = append(rows, []string{"  " + name, "", "", "", "", "", age, most})
+			rows = append(rows, []string{"  " + name, "", "", "", "", "", age, maxRuns})
 		}
 	}
 	if err := a.table(rows); err != nil {
@@ -53,7 +53,7 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 	return err
 }
 
-// historySetOptions change what is kept.
+// historySetOptions implements 'coflux history set', which changes the retention settings.
 type historySetOptions struct {
 	archiveAfter, keep, keepBytes string
 	keepRuns                      int64
@@ -65,7 +65,7 @@ type historySetOptions struct {
 func (o *historySetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.archiveAfter, "archive-after", "", "archive finished runs after `TIME` (30s, 5m, 1h); this always holds for the whole mesh")
-	flaghint.Former(f, "pack-after", "archive-after")
+	flaghint.Alias(f, "pack-after", "archive-after")
 	f.StringVar(&o.keep, "keep", "", "remove runs `TIME` after their end (36h, 90d), at least a day")
 	f.Int64Var(&o.keepRuns, "keep-runs", 0, "keep the newest `N` runs")
 	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs that take up to `SIZE` (500M, 20G) together")
@@ -99,7 +99,7 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 	return err
 }
 
-// change reads the flags.
+// change returns the change that the flags specify.
 func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 	if o.mesh && o.workflow != "" {
 		return h, errors.New("--mesh and --workflow exclude each other: give one of them")

@@ -18,9 +18,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// inputsListOptions list the questions that wait for people.
+// inputsListOptions implements 'coflux inputs list', which lists the pending questions.
 type inputsListOptions struct {
-	only  string // of this run
+	only  string // run ID to filter by
 	watch bool
 }
 
@@ -54,10 +54,12 @@ func (o *inputsListOptions) run(ctx context.Context, a *app, c *client.Client, w
 	})
 }
 
-// maxPrompts is how many questions are read for a list; the others are shown by their titles.
+// maxPrompts is the maximum number of prompts fetched for a list. The remaining questions are shown
+// by title.
 const maxPrompts = 50
 
-// inputRows lists questions, oldest first. prompts are those that were read before.
+// inputRows returns a table of questions, oldest first. prompts caches the prompts that were
+// already fetched.
 func (a *app) inputRows(ctx context.Context, c *client.Client, inputs map[string]client.InputSummary, prompts map[string]string) [][]string {
 	ids := slices.Collect(maps.Keys(inputs))
 	slices.SortFunc(ids, func(x, y string) int {
@@ -148,7 +150,7 @@ func printInput(out io.Writer, id, prompt string, in *client.Input) error {
 	return err
 }
 
-// indented is a JSON text for people; numbers keep their text.
+// indented returns text as indented JSON. Numbers keep their original form.
 func indented(text json.RawMessage) string {
 	var b bytes.Buffer
 	if json.Indent(&b, text, "", "  ") != nil {
@@ -202,15 +204,15 @@ func dismissInput(ctx context.Context, a *app, args []string) error {
 	})
 }
 
-func (a *app) endInput(ctx context.Context, id, did string, end func(context.Context, *client.Client) error) error {
+func (a *app) endInput(ctx context.Context, id, verb string, end func(context.Context, *client.Client) error) error {
 	c, err := a.client()
 	if err != nil {
 		return err
 	}
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	submitCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	if err := end(patient, c); err != nil {
+	if err := end(submitCtx, c); err != nil {
 		return err
 	}
-	return a.report(map[string]bool{did: true}, "Input '%s' %s.\n", printable(id), did)
+	return a.report(map[string]bool{verb: true}, "Input '%s' %s.\n", printable(id), verb)
 }

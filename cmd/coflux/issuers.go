@@ -26,7 +26,7 @@ each node that people use. With --audience, programs send the provider's tokens 
 A grant is 'ROLE [in WORKSPACES] [if CLAIM=VALUE]', and the first that fits counts. Those for whom none fits have no access. 'coflux help
 tokens create' explains the roles. 'in {CLAIM}' takes the workspaces from a claim.`
 
-// issuersAddOptions add an issuer.
+// issuersAddOptions implements 'coflux issuers add'.
 type issuersAddOptions struct {
 	audiences, grants            []string
 	clientID, secretFile, keyset string
@@ -79,7 +79,7 @@ func (a *app) changedIssuer(text, url string) error {
 	return a.report(map[string]string{"url": url}, text, printable(url))
 }
 
-// parseGrant reads 'ROLE [in WORKSPACES] [if CLAIM=VALUE]'.
+// parseGrant parses 'ROLE [in WORKSPACES] [if CLAIM=VALUE]'.
 func parseGrant(text string) (g client.Grant, err error) {
 	what, condition, conditional := strings.Cut(text, " if ")
 	role, workspaces, confined := strings.Cut(what, " in ")

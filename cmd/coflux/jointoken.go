@@ -15,7 +15,7 @@ const joinTokenHelp = `Prints the command that adds a machine to the mesh. Run i
 
 The token in it lets the machine get the secret of the mesh, so treat it as a password. The same machine counts once, however often it asks.`
 
-// joinTokenOptions make a join token.
+// joinTokenOptions implements 'coflux join-token', which creates a join token.
 type joinTokenOptions struct {
 	uses int
 	ttl  time.Duration

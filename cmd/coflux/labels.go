@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// addLabels adds the flag that gives runs labels.
-func addLabels(f *pflag.FlagSet, labels *[]string, whose string) {
-	f.StringArrayVar(labels, "label", nil, "label "+whose+" `NAME=VALUE`, so that it can be found (repeatable)")
+// addLabels adds the --label flag, which labels runs.
+func addLabels(f *pflag.FlagSet, labels *[]string, subject string) {
+	f.StringArrayVar(labels, "label", nil, "label "+subject+" `NAME=VALUE`, so that it can be found (repeatable)")
 }
 
 // parseLabels reads the labels of flags. An empty text stands for none.
@@ -20,7 +20,7 @@ func parseLabels(given []string) (map[string]string, error) {
 	for _, label := range given {
 		name, value, _ := strings.Cut(label, "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if _, again := labels[name]; again || (name == "" || value == "") && label != "" {
+		if _, duplicate := labels[name]; duplicate || (name == "" || value == "") && label != "" {
 			return nil, fmt.Errorf("--label %s: give each label once, as NAME=VALUE", label)
 		}
 		if label != "" {

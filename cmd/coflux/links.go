@@ -18,7 +18,7 @@ their browser. The link is a token, so it is shown once. 'coflux tokens list' li
 
   coflux links create office/monthly_report --expires 2027-01-31 --name "tax adviser"`
 
-// linksCreateOptions create a link to the desk.
+// linksCreateOptions implements 'coflux links create', which creates a link to the desk.
 type linksCreateOptions struct{ name, expires string }
 
 func (o *linksCreateOptions) AddFlags(f *pflag.FlagSet) {
@@ -42,7 +42,7 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 	if err != nil {
 		return err
 	}
-	if _, err := registered(ctx, c, workspace, module, target); err != nil {
+	if _, err := registeredParameters(ctx, c, workspace, module, target); err != nil {
 		return err
 	}
 	text, id, err := c.CreateToken(ctx, client.NewToken{Name: o.name, Role: "link:" + module + "/" + target, Workspaces: []string{a.opts.workspace}, ExpiresAt: until.Unix()})

@@ -85,8 +85,9 @@ func findItem(doc any, name string) any {
 // refreshInterval is how often a live view looks again.
 const refreshInterval = time.Second
 
-// showTable prints what read gives: the JSON document, or its rows as a table, whose first row is the head; empty is said
-// when there are no others. With watch a terminal shows the table live until Ctrl-C.
+// showTable prints the result of read: the JSON document, or its rows as a table. The first row is
+// the header; if there are no other rows, showTable prints empty. With watch, a terminal shows the
+// table live until Ctrl-C.
 func (a *app) showTable(ctx context.Context, watch bool, empty string, read func() (rows [][]string, raw []byte, err error)) error {
 	live := watch && a.stdoutTTY && !a.json()
 	s := a.newScreen()

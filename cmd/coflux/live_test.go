@@ -74,7 +74,8 @@ func TestNoColor(t *testing.T) {
 	}
 }
 
-// TestLiveViews: on a terminal the views are drawn again and again until Ctrl-C, which is no failure.
+// TestLiveViews: on a terminal the views are drawn again and again until Ctrl-C, which is no
+// failure.
 func TestLiveViews(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

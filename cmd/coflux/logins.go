@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// relearnAfter is how old the saved addresses of a mesh may be before it is asked again.
-	relearnAfter = time.Hour
-	// relearnPatience is how long the end of a command waits for them.
-	relearnPatience = time.Second
+	// addressMaxAge is how old the saved addresses of a mesh may be before they are refreshed.
+	addressMaxAge = time.Hour
+	// addressRefreshTimeout is how long a command waits for the addresses before it exits.
+	addressRefreshTimeout = time.Second
 )
 
-// nodes are the base URLs at which the mesh may answer, the best first.
+// nodes returns the base URLs at which the mesh may be reachable, in order of preference.
 func (c savedContext) nodes() []string {
 	if c.URL == "" || slices.Contains(c.Nodes, c.URL) {
 		return c.Nodes
@@ -27,14 +27,15 @@ func (c savedContext) nodes() []string {
 	return append(slices.Clone(c.Nodes), c.URL)
 }
 
-// host has the addresses of the current login, or that of a node on this machine.
+// host returns the addresses of the current login, or else the address of a node on this machine.
 func (s savedContexts) host() string {
 	return cmp.Or(strings.Join(s.Contexts[s.Current].nodes(), ","), "localhost:7777")
 }
 
-// at is the name of the login at the mesh that has a node at a base URL, "" if there is none. Without a given scheme, only the address is
-// compared, and an address of this machine needs a login of its own: a mesh for development may run there.
-func (s savedContexts) at(base string, schemeGiven bool) string {
+// loginFor returns the name of the login whose mesh has a node at the URL base, or "" if there is
+// none. If no scheme was given, only the address is compared, and a loopback address needs its own
+// login, because a development mesh may be running there.
+func (s savedContexts) loginFor(base string, schemeGiven bool) string {
 	at, err := url.Parse(base)
 	if err != nil {
 		return ""
@@ -53,7 +54,8 @@ func (s savedContexts) at(base string, schemeGiven bool) string {
 	return ""
 }
 
-// onlyWorkspace gives the workspace that a token is for, or "" if it is for several.
+// onlyWorkspace returns the single workspace that a token's patterns allow, or "" if they allow
+// several.
 func onlyWorkspace(patterns []string) string {
 	if len(patterns) != 1 || strings.Contains(patterns[0], "*") {
 		return ""
@@ -61,7 +63,7 @@ func onlyWorkspace(patterns []string) string {
 	return patterns[0]
 }
 
-// workspaceOf gives the only workspace that the saved token is for, or "".
+// workspaceOf returns the single workspace that a saved token is restricted to, or "".
 func (s savedContexts) workspaceOf(token string) string {
 	for _, login := range s.Contexts {
 		if token != "" && login.Token == token {
@@ -71,20 +73,21 @@ func (s savedContexts) workspaceOf(token string) string {
 	return ""
 }
 
-// relearn keeps the addresses of the current login up to date after a command has used it: now and then, and when the first node did not
-// answer, so that the next command begins with another one. If it fails, the old addresses stay.
-func (a *app) relearn(ctx context.Context) {
+// refreshAddresses updates the addresses of the current login after a command has used it. It does
+// so periodically, and whenever the first node did not respond, so that the next command starts
+// with another node. On failure the old addresses are kept.
+func (a *app) refreshAddresses(ctx context.Context) {
 	name := a.saved.Current
 	login, found := a.saved.Contexts[name]
-	if !found || a.asked == nil || a.asked.Answered() == "" || a.opts.host != a.saved.host() || a.asked.Token != login.Token {
+	if !found || a.activeClient == nil || a.activeClient.Answered() == "" || a.opts.host != a.saved.host() || a.activeClient.Token != login.Token {
 		return
 	}
-	if a.asked.Answered() == login.nodes()[0] && a.now().Sub(time.Unix(login.Learned, 0)) < relearnAfter {
+	if a.activeClient.Answered() == login.nodes()[0] && a.now().Sub(time.Unix(login.Learned, 0)) < addressMaxAge {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, relearnPatience)
+	ctx, cancel := context.WithTimeout(ctx, addressRefreshTimeout)
 	defer cancel()
-	nodes, err := a.asked.Addresses(ctx)
+	nodes, err := a.activeClient.Addresses(ctx)
 	if err != nil {
 		return
 	}

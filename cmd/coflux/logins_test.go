@@ -8,7 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A command goes on with another node of the login when the first is gone, and the next one begins there.
+// A command goes on with another node of the login when the first is gone, and the next one begins
+// there.
 func TestLoginOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
@@ -53,7 +54,7 @@ func TestWhichLoginAnAddressBelongsTo(t *testing.T) {
 		{"http://10.0.0.2:7777", true, ""}, // the token would be sent without encryption
 		{"http://127.0.0.1:8", false, ""}, {"http://10.0.0.2:1", false, ""},
 	} {
-		if got := saved.at(tt.base, tt.schemeGiven); got != tt.want {
+		if got := saved.loginFor(tt.base, tt.schemeGiven); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.base, got, tt.want)
 		}
 	}

@@ -16,14 +16,14 @@ import (
 const (
 	// maxTail bounds the lines that --tail keeps in memory.
 	maxTail = 100_000
-	// tailPage is the most lines that a node gives at once.
+	// tailPage is the maximum number of lines that a node returns per request.
 	tailPage = 1000
-	// searchPatience is after how long a search says how far it has come.
-	searchPatience = 5 * time.Second
+	// searchProgressInterval is how long a search runs before it reports its progress.
+	searchProgressInterval = 5 * time.Second
 )
 
-// look tells whether there are colours, and how text is shown.
-func (o *logsOptions) look(a *app) (colour bool, text func(string) string, err error) {
+// textStyle reports whether to use colours, and returns the function that formats log text.
+func (o *logsOptions) textStyle(a *app) (colour bool, text func(string) string, err error) {
 	plain := func(s string) string { return printable(escape.Plain(s)) }
 	switch {
 	case o.colour == "always", o.colour == "" && a.styled():
@@ -36,9 +36,9 @@ func (o *logsOptions) look(a *app) (colour bool, text func(string) string, err e
 	return false, nil, fmt.Errorf("invalid --color '%s': give always or never", o.colour)
 }
 
-// nextLogs reads the next lines and moves the query behind them. There are none only at the end: a search that takes long goes on, and says on talk, if
-// that is given, how far it has come.
-func nextLogs(ctx context.Context, c *client.Client, q *client.LogQuery, talk io.Writer) (client.LogPage, error) {
+// nextLogs fetches the next lines and advances q past them. The page is empty only at the end of
+// the log: a slow search continues, and reports how far it has got to progress, if that is not nil.
+func nextLogs(ctx context.Context, c *client.Client, q *client.LogQuery, progress io.Writer) (client.LogPage, error) {
 	for {
 		page, err := c.Logs(ctx, *q)
 		if err != nil {
@@ -52,17 +52,17 @@ func nextLogs(ctx context.Context, c *client.Client, q *client.LogQuery, talk io
 		if len(page.Value.Logs) > 0 || !page.Value.More {
 			return page.Value, nil
 		}
-		sayReached(talk, "up to", page.Value)
+		printSearchProgress(progress, "up to", page.Value)
 	}
 }
 
-func sayReached(talk io.Writer, way string, page client.LogPage) {
-	if talk != nil && page.Reached > 0 {
-		fmt.Fprintf(talk, "still searching: nothing more %s %s\n", way, time.UnixMilli(page.Reached).Format(time.DateTime))
+func printSearchProgress(w io.Writer, direction string, page client.LogPage) {
+	if w != nil && page.Reached > 0 {
+		fmt.Fprintf(w, "still searching: nothing more %s %s\n", direction, time.UnixMilli(page.Reached).Format(time.DateTime))
 	}
 }
 
-// once prints what there is. As JSON it is one page.
+// once prints the existing lines. JSON output is limited to one page.
 func (o *logsOptions) once(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
 	silent := 0
 	for printed := false; ; printed = true {
@@ -81,29 +81,29 @@ func (o *logsOptions) once(ctx context.Context, a *app, c *client.Client, q clie
 			fmt.Fprintln(a.stderr, "nothing was found, but not all nodes answer, and the others may have lines: 'coflux nodes' shows them")
 			return nil
 		case len(page.Logs) == 0:
-			a.sayMissing(silent)
+			a.warnMissingLines(silent)
 			return nil
 		}
 		if err := p.print(ctx, page.Logs); err != nil {
 			return err
 		}
 		if page.Cursor == nil {
-			a.sayMissing(silent)
+			a.warnMissingLines(silent)
 			return nil
 		}
 	}
 }
 
-// sayMissing says that a log may have more lines than were printed.
-func (a *app) sayMissing(silent int) {
+// warnMissingLines warns that a log may have more lines than were printed.
+func (a *app) warnMissingLines(silent int) {
 	if silent > 0 {
 		fmt.Fprintf(a.stderr, "%s did not answer and may have more lines: 'coflux nodes' shows them\n", human.Count(silent, "node"))
 	}
 }
 
-// newest prints the newest lines, and then, if it is to follow, those that arrive.
-func (o *logsOptions) newest(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
-	var lines []client.LogEntry // the newest first
+// printTail prints the newest lines and then, with --follow, new lines as they arrive.
+func (o *logsOptions) printTail(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
+	var lines []client.LogEntry // newest first
 	later, silent := "", 0
 	for back := q; ; {
 		back.Last = min(tailPage, o.tail-len(lines))
@@ -124,7 +124,7 @@ func (o *logsOptions) newest(ctx context.Context, a *app, c *client.Client, q cl
 			break
 		}
 		if len(page.Value.Logs) == 0 {
-			sayReached(a.stderr, "back to", page.Value)
+			printSearchProgress(a.stderr, "back to", page.Value)
 		}
 	}
 	slices.Reverse(lines)
@@ -138,7 +138,7 @@ func (o *logsOptions) newest(ctx context.Context, a *app, c *client.Client, q cl
 	if err := show(client.LogPage{Logs: lines}); err != nil {
 		return err
 	}
-	if a.sayMissing(silent); !o.follow {
+	if a.warnMissingLines(silent); !o.follow {
 		return nil
 	}
 	q.After = later

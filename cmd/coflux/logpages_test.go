@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestALogWithoutSomeNodes: lines may be missing, so a log says which nodes did not answer, also if there are others.
+// TestALogWithoutSomeNodes: lines may be missing, so a log says which nodes did not answer, also if
+// there are others.
 func TestALogWithoutSomeNodes(t *testing.T) {
 	t.Parallel()
 	fake := newFakeNode()

@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// logTree reads the log lines of a run together with those of the workflows that it called, which are runs of their own.
+// logTree reads the log lines of a run together with those of the workflows that it called, which
+// are separate runs.
 type logTree struct {
 	client    *client.Client
 	workspace string
@@ -21,13 +22,13 @@ type logTree struct {
 	runs      map[string]*runLog
 }
 
-// runLog is what was read ahead of the lines of one run.
+// runLog buffers the lines of one run that were read ahead.
 type runLog struct {
-	query client.LogQuery // for what comes behind the lines
+	query client.LogQuery // fetches what follows lines
 	lines []client.LogEntry
 }
 
-// discover finds the runs that were called since it last looked, and gives those that are new.
+// discover finds the runs that were called since its last invocation and returns them.
 func (t *logTree) discover(ctx context.Context, root string) (fresh []*runLog, err error) {
 	queue, seen := []string{root}, map[string]bool{root: true}
 	for ; len(queue) > 0; queue = queue[1:] {
@@ -52,7 +53,7 @@ func (t *logTree) discover(ctx context.Context, root string) (fresh []*runLog, e
 	return fresh, nil
 }
 
-// calledRuns are the runs of the workflows that a run has called.
+// calledRuns returns the IDs of the runs of the workflows that a run has called.
 func calledRuns(doc *client.Run) (ids []string) {
 	for _, s := range doc.Steps {
 		for _, e := range s.Executions {
@@ -65,7 +66,8 @@ func calledRuns(doc *client.Run) (ids []string) {
 	return ids
 }
 
-// fill reads the next page when all lines of the last one were taken. Long lines make short pages: only an empty one is the last.
+// fill fetches the next page once all lines of the previous one are consumed. Long lines make pages
+// short, so only an empty page marks the end.
 func (r *runLog) fill(ctx context.Context, c *client.Client) error {
 	if len(r.lines) > 0 {
 		return nil
@@ -92,7 +94,7 @@ func compareLines(a, b client.LogEntry) int {
 	return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(a.ExecutionID, b.ExecutionID))
 }
 
-// read gives all lines that there are, in the order of their times.
+// read calls f forevery existing line, in timestamp order.
 func (t *logTree) read(ctx context.Context, f func([]client.LogEntry) error) error {
 	var next byTime
 	for _, r := range t.runs {
@@ -122,21 +124,22 @@ func (t *logTree) read(ctx context.Context, f func([]client.LogEntry) error) err
 	return nil
 }
 
-// calledEvery is how often a live log looks for workflows that were called meanwhile.
-const calledEvery = time.Second
+// calledRunsPollInterval is how often a followed log checks for newly called workflows.
+const calledRunsPollInterval = time.Second
 
-// follow gives the lines that arrive behind those that were read, until ctx ends. f is called by one goroutine at a time.
+// follow calls f with the lines that arrive after those already read, until ctx is done. Calls of f
+// are serialized.
 func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEntry) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
-	var one sync.Mutex
+	var mu sync.Mutex
 	begin := func(r *runLog) {
 		wg.Go(func() {
 			err := t.client.FollowLogs(ctx, r.query, func(page client.LogPage) error {
-				one.Lock()
-				defer one.Unlock()
+				mu.Lock()
+				defer mu.Unlock()
 				return f(page.Logs)
 			})
 			if err != nil {
@@ -147,7 +150,7 @@ func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEn
 	for _, r := range t.runs {
 		begin(r)
 	}
-	for wait.Sleep(ctx, calledEvery) == nil {
+	for wait.Sleep(ctx, calledRunsPollInterval) == nil {
 		fresh, err := t.discover(ctx, root)
 		if err != nil && ctx.Err() == nil && !client.IsCode(err, client.CodeNoQuorum) {
 			return err

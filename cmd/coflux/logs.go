@@ -21,7 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// logsOptions show what a run logged.
+// logsOptions implements 'coflux logs', which shows the log of a run.
 type logsOptions struct {
 	follow, recursive bool
 	from              string
@@ -41,10 +41,10 @@ func (o *logsOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.colour, "color", "", "`WHEN` to show the colours of the text: always, or never, which leaves their codes out. If not given: on a terminal; files and pipes have the codes as \\x1b[31m")
 }
 
-// levelNames are the levels 0 to 5, as --level takes them.
+// levelNames are the names of the levels 0 to 5, as accepted by --level.
 var levelNames = []string{"debug", "stdout", "info", "stderr", "warning", "error"}
 
-// parseLevel reads the name of a level, whatever its case; none is the lowest.
+// parseLevel parses a level name, ignoring case. An empty name means the lowest level.
 func parseLevel(name string) (int, error) {
 	if name == "" {
 		return 0, nil
@@ -60,16 +60,16 @@ func parseLevel(name string) (int, error) {
 	return 0, fmt.Errorf("invalid --level '%s': give one of %s", name, strings.Join(levelNames, ", "))
 }
 
-// logsFrom reads --from, which also takes small numbers of milliseconds: scripts begin with 0.
+// logsFrom parses --from. It also accepts small millisecond timestamps, because scripts start at 0.
 func logsFrom(text string, now time.Time) (int64, error) {
 	at, err := human.ParsePast(text, now)
-	if ms, wrong := strconv.ParseInt(text, 10, 64); wrong == nil && (err != nil || ms == 0) {
+	if ms, parseErr := strconv.ParseInt(text, 10, 64); parseErr == nil && (err != nil || ms == 0) {
 		return ms, nil
 	}
 	return at, err
 }
 
-// logDocument is the JSON form; its fields are in the order in which they are printed.
+// logDocument is the JSON output of 'coflux logs'. Its fields are declared in output order.
 type logDocument struct {
 	Logs   []logLine `json:"logs"`
 	Cursor string    `json:"cursor"`
@@ -93,7 +93,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
-	colour, text, err := o.look(a)
+	colour, text, err := o.textStyle(a)
 	if err != nil {
 		return err
 	}
@@ -116,9 +116,9 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	}
 	p.docs[run] = doc
 	if o.follow {
-		learn(ctx, c)
+		discoverNodes(ctx, c)
 	}
-	q := client.LogQuery{Run: run, Workspaces: []string{workspace}, From: from, Level: level, Grep: o.grep, Patience: searchPatience}
+	q := client.LogQuery{Run: run, Workspaces: []string{workspace}, From: from, Level: level, Grep: o.grep, Patience: searchProgressInterval}
 	if inside {
 		args = []string{run, run + ":" + part}
 	}
@@ -135,7 +135,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	case o.recursive && o.tail > 0:
 		return errors.New("--tail is about one run: leave --recursive out")
 	case o.tail > 0:
-		if err := o.newest(ctx, a, c, q, p); err != nil || o.follow || a.json() || o.grep != "" {
+		if err := o.printTail(ctx, a, c, q, p); err != nil || o.follow || a.json() || o.grep != "" {
 			return err
 		}
 		return printEnd(a.stdout, doc, args[len(args)-1])
@@ -157,9 +157,10 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	return err
 }
 
-// printEnd prints the failure that has ended a run or a step, if one has: a log without it would end with whatever was printed last.
-func printEnd(w io.Writer, doc *client.Run, of string) error {
-	e, err := parseExecution(of)
+// printEnd prints the failure that ended a run or a step, if any. Without it, the log would end
+// with whatever was printed last.
+func printEnd(w io.Writer, doc *client.Run, id string) error {
+	e, err := parseExecution(id)
 	if err != nil {
 		return err
 	}
@@ -240,7 +241,7 @@ func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 	if err != nil || e.step == 0 && e.task == "" || e.run != run {
 		return "", fmt.Errorf("%q is no part of the run %s: give %s:STEP or %s:STEP:ATTEMPT", filter, run, run, run)
 	}
-	if err := e.settle(doc); err != nil {
+	if err := e.resolveStep(doc); err != nil {
 		return "", err
 	}
 	id := e.stepID()
@@ -257,11 +258,12 @@ func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 	return id, nil
 }
 
-// logPrinter prints entries as text, with a head where the date changes. The execution is a head too, or stands in each line.
+// logPrinter prints entries as text, with a heading whenever the date changes. The execution is
+// shown either as a heading or in each line.
 type logPrinter struct {
 	out       io.Writer
 	colour    bool
-	text      func(string) string // makes the text of an entry fit to be shown
+	text      func(string) string // prepares an entry's text for display
 	client    *client.Client
 	inLine    bool
 	docs      map[string]*client.Run // by id
@@ -269,7 +271,7 @@ type logPrinter struct {
 	date, exe string
 }
 
-// levels are the names and, for a terminal, the bullet's styles.
+// levels holds the name of each level and the style of its bullet on a terminal.
 var levels = []struct{ name, style string }{
 	{"DEBUG", term.StyleDim}, {"STDOUT", term.StylePlain}, {"INFO", term.StyleCyan}, {"STDERR", term.StyleYellow}, {"WARN", term.StyleYellow}, {"ERROR", term.StyleRed},
 }
@@ -309,7 +311,8 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 	return nil
 }
 
-// title is "module/target step:attempt"; a step that is newer than the document makes it read again.
+// title returns "module/target step:attempt". It reloads the run if the step is newer than the
+// cached document.
 func (p *logPrinter) title(ctx context.Context, id string) string {
 	e, err := parseExecution(id)
 	if err != nil {
@@ -330,7 +333,8 @@ func (p *logPrinter) title(ctx context.Context, id string) string {
 
 var placeholder = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
-// formatLogEntry is an entry's message: the template with its placeholders filled, other values behind it.
+// formatLogEntry is an entry's message: the template with its placeholders filled, other values
+// behind it.
 func formatLogEntry(ctx context.Context, c *client.Client, e client.LogEntry) (text string, err error) {
 	if e.Template != nil {
 		text = *e.Template

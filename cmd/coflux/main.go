@@ -1,4 +1,5 @@
-// Command coflux talks to a mesh of nodes, and starts one on this machine.
+// Command coflux is the command-line client for a mesh of nodes. It can also start a mesh on this
+// machine.
 package main
 
 import (
@@ -32,7 +33,7 @@ func main() {
 func Main() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	// A second signal ends the process the hard way.
+	// A second signal kills the process.
 	context.AfterFunc(ctx, stop)
 	a := &app{
 		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, env: os.LookupEnv, now: time.Now,
@@ -62,14 +63,15 @@ func Main() int {
 // main runs one command line.
 func (a *app) main(ctx context.Context, args []string) int {
 	err := a.dispatch(ctx, args)
-	a.relearn(ctx)
+	a.refreshAddresses(ctx)
 	if err != nil && !errors.Is(err, errQuiet) && !errors.As(err, new(*exitError)) {
 		a.printError(err)
 	}
 	return exitStatus(err)
 }
 
-// dispatch finds the command in args and runs it. Flags may stand before, inside and behind the command's words.
+// dispatch finds the command in args and runs it. Flags may appear before, between and after the
+// command's words.
 func (a *app) dispatch(ctx context.Context, args []string) error {
 	globals := a.opts.flags()
 	words, rest, err := commandWords(args)
@@ -93,7 +95,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 	cmd := findCommand(words, &rest)
 	noun := ""
 	if cmd == nil && len(words) == 1 {
-		noun, cmd = words[0], listing(words[0])
+		noun, cmd = words[0], listCommandFor(words[0])
 	}
 	switch {
 	case cmd == nil && len(words) == 1 && isGroup(words[0]):
@@ -114,7 +116,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 		return err
 	}
 	flags.Visit(func(f *pflag.Flag) {
-		if notice := flaghint.Successor(f); notice != "" {
+		if notice := flaghint.DeprecationWarning(f); notice != "" {
 			a.say("%s", notice)
 		}
 	})
@@ -132,7 +134,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 	if err := cmd.checkArgs(len(args)); err != nil {
 		return err
 	}
-	if err := a.resolve(globals); err != nil && !(cmd.alone && errors.As(err, new(settingsError))) {
+	if err := a.resolve(globals); err != nil && !(cmd.offline && errors.As(err, new(settingsError))) {
 		return err
 	}
 	if err := opts.run(ctx, a, args); err != nil {
@@ -141,7 +143,8 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 	return nil
 }
 
-// commandWords takes up to two words out of args that name a command. Flags that stand before them go in front of the rest.
+// commandWords extracts up to two words that name a command from args. Flags that precede them are
+// prepended to rest.
 func commandWords(args []string) (words, rest []string, err error) {
 	var flags []string
 	rest = args
@@ -149,13 +152,13 @@ func commandWords(args []string) (words, rest []string, err error) {
 		known := flagsBelow(strings.Join(words, " "))
 		if err := known.Parse(rest); err != nil {
 			if len(words) == 1 && findCommand(words, &rest) != nil {
-				break // the command will say what is wrong
+				break // the command reports the error
 			}
 			return nil, nil, &usageError{nil, flaghint.Explain(known, err).Error()}
 		}
-		behind := known.Args()
-		flags = append(flags, rest[:len(rest)-len(behind)]...)
-		if rest = behind; len(rest) == 0 {
+		remaining := known.Args()
+		flags = append(flags, rest[:len(rest)-len(remaining)]...)
+		if rest = remaining; len(rest) == 0 {
 			break
 		}
 		words, rest = append(words, rest[0]), rest[1:]
@@ -163,7 +166,8 @@ func commandWords(args []string) (words, rest []string, err error) {
 	return words, append(flags, rest...), nil
 }
 
-// flagsBelow are the global flags and those of the commands that begin with a word, to tell flags and their values from the next word.
+// flagsBelow returns the global flags and the flags of all commands that begin with word. They are
+// needed to distinguish flags and their values from the next command word.
 func flagsBelow(word string) *pflag.FlagSet {
 	all := (&globalOptions{}).flags()
 	all.SetInterspersed(false)

@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// manifestsInspectOptions list the registered workflows.
+// manifestsInspectOptions implements 'coflux manifests inspect', which lists the registered
+// workflows.
 type manifestsInspectOptions struct{ watch bool }
 
 func (o *manifestsInspectOptions) AddFlags(f *pflag.FlagSet) {
@@ -68,7 +69,7 @@ func formatLimits(l *client.Limits) string {
 	return "  limits: " + strings.Join(parts, ", ")
 }
 
-// manifestLines shows modules with their workflows.
+// manifestLines renders modules with their workflows.
 func manifestLines(modules map[string]map[string]client.Definition) (lines []term.Line) {
 	if len(modules) == 0 {
 		return []term.Line{{term.Plain("No modules registered.")}}

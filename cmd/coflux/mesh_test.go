@@ -80,7 +80,8 @@ func plainApp() (a *app, out, errs *lockedBuffer) {
 		size: func() (int, int) { return 80, 24 }}, out, errs
 }
 
-// waitForHost waits until dev says that the mesh is up, and returns the first node's address. If the mesh does not start, dev gives up by itself.
+// waitForHost waits until dev says that the mesh is up, and returns the first node's address. If
+// the mesh does not start, dev gives up by itself.
 func waitForHost(t *testing.T, ended <-chan int, out, errs *lockedBuffer) string {
 	t.Helper()
 	for !strings.Contains(out.String(), "Ctrl-C stops them.") {

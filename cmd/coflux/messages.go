@@ -8,17 +8,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// say tells people something that is no result, on stderr.
+// say prints a diagnostic message on stderr.
 func (a *app) say(format string, args ...any) {
 	a.write(a.stderr, a.stderrTTY, fmt.Sprintf(format, args...))
 }
 
-// note tells people something that belongs to the result, on stdout.
+// note prints a message that is part of the result on stdout.
 func (a *app) note(format string, args ...any) {
 	a.write(a.stdout, a.stdoutTTY, fmt.Sprintf(format, args...))
 }
 
-// write prints lines, which a terminal gets as wide as it is.
+// write prints text, wrapped to the terminal's width if w is a terminal.
 func (a *app) write(w io.Writer, terminal bool, text string) {
 	text = printable(text)
 	if terminal {
@@ -28,5 +28,5 @@ func (a *app) write(w io.Writer, terminal bool, text string) {
 	fmt.Fprintln(w, text)
 }
 
-// printable is for what a run printed, which must not steer the terminal.
+// printable escapes s so that the output of a run cannot control the terminal.
 func printable(s string) string { return escape.Text(s) }

@@ -24,10 +24,10 @@ and the same command shows how far it is. A node that still runs then stops by i
 
 If the node does not answer, removing it means that its machine is off: its running work counts as lost.`
 
-// removalPoll is how often it is asked how far a removal is.
+// removalPoll is how often the progress of a removal is polled.
 const removalPoll = 500 * time.Millisecond
 
-// nodesRemoveOptions take a node out of the mesh.
+// nodesRemoveOptions implements 'coflux nodes remove'.
 type nodesRemoveOptions struct{ destroyed, cancel bool }
 
 func (o *nodesRemoveOptions) AddFlags(f *pflag.FlagSet) {
@@ -37,10 +37,10 @@ func (o *nodesRemoveOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if o.cancel {
-		return o.keep(ctx, a, c, args[0])
+		return o.cancelRemoval(ctx, a, c, args[0])
 	}
-	c.Learn(ctx) // the node that is asked may be the one that leaves
-	node, begun, said := args[0], false, ""
+	c.Learn(ctx) // the node being queried may be the one that is removed
+	node, begun, lastReason := args[0], false, ""
 	for {
 		var doc client.Document[client.Removal]
 		var err error
@@ -62,9 +62,9 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 			return nil
 		case err == nil:
 			node, begun = doc.Value.ID, true
-			if w := doc.Value.WaitsFor; w != "" && uncounted(w) != said {
+			if w := doc.Value.WaitsFor; w != "" && stripDigits(w) != lastReason {
 				a.say("%s is being removed, waiting: %s", doc.Value.Name, w)
-				said = uncounted(w)
+				lastReason = stripDigits(w)
 			}
 		case ctx.Err() != nil && begun:
 			return clierr.Failed(errors.New("interrupted: the removal goes on, and the same command shows how far it is; with --cancel the node stays"))
@@ -78,11 +78,12 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 	}
 }
 
-// printOrphans names the schedules that run only on a node of this name, and wait for the next one.
+// printOrphans lists the schedules that can run only on a node with this name, and now wait for a
+// new one.
 func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 	workspaces, err := c.Workspaces(ctx)
 	if err != nil {
-		return // the node is removed all the same
+		return // the node was removed regardless
 	}
 	var names []string
 	for id, w := range workspaces.Value {
@@ -100,7 +101,8 @@ func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 	}
 }
 
-// isTagOf tells whether a node of a name has the tag node:TAG. A tag has dashes for dots and other characters, and at most 30 characters.
+// isTagOf reports whether the named node has the tag node:TAG. Tags replace dots and other
+// characters with dashes, and have at most 30 characters.
 func isTagOf(tag, node string) bool {
 	letters := func(name string) string {
 		return strings.Map(func(r rune) rune {
@@ -113,8 +115,8 @@ func isTagOf(tag, node string) bool {
 	return letters(tag) == letters(node) || len(tag) == 30 && strings.HasPrefix(letters(node), letters(tag))
 }
 
-// keep lets a node stay.
-func (o *nodesRemoveOptions) keep(ctx context.Context, a *app, c *client.Client, node string) error {
+// cancelRemoval cancels the removal of a node.
+func (o *nodesRemoveOptions) cancelRemoval(ctx context.Context, a *app, c *client.Client, node string) error {
 	if o.destroyed {
 		return errors.New("--cancel and --destroyed do not go together: a node without its data cannot stay")
 	}
@@ -129,8 +131,9 @@ func (o *nodesRemoveOptions) keep(ctx context.Context, a *app, c *client.Client,
 	return err
 }
 
-// uncounted is a sentence without its numbers: one that only counts down is not said again.
-func uncounted(text string) string {
+// stripDigits removes the digits from text, so that a message in which only a count changes is not
+// printed again.
+func stripDigits(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsDigit(r) {
 			return -1

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// nodesOptions list the members of the mesh.
+// nodesOptions implements 'coflux nodes', which lists the members of the mesh.
 type nodesOptions struct{ all bool }
 
 func (o *nodesOptions) AddFlags(f *pflag.FlagSet) {
@@ -88,13 +88,13 @@ func (o *nodesInspectOptions) run(ctx context.Context, a *app, c *client.Client,
 func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 	rows := [][]string{{"Name", "Address", "Role", "State", "Version", "Slots", "Resources", "Modules"}}
 	for _, n := range mesh.Nodes {
-		delete(n.Provides, "node") // every node has this one, with its name
+		delete(n.Provides, "node") // every node has this tag, set to its name
 	}
 	tagged := slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return len(n.Provides) > 0 })
 	if tagged {
 		rows[0] = append(rows[0], "Tags")
 	}
-	measured := terminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts take the last column for that of the modules
+	measured := terminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts expect the modules in the last column
 	if measured {
 		rows[0] = append(rows[0], "Machine")
 	}
@@ -130,7 +130,8 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 	return rows
 }
 
-// printStanding says which nodes are drained or being removed, and how many losses the mesh survives.
+// printStanding prints which nodes are drained or being removed, and how many node failures the
+// mesh tolerates.
 func (a *app) printStanding(doc client.Nodes) {
 	for _, name := range slices.Sorted(maps.Keys(doc.Drains)) {
 		d, by := doc.Drains[name], ""
@@ -149,11 +150,12 @@ func (a *app) printStanding(doc client.Nodes) {
 	}
 }
 
-// importFailure says on which node a module failed to import, and why; "" if the nodes report no such failure. Without a name, any module counts.
+// importFailure describes on which node a module failed to import, and why. It returns "" if no
+// node reports such a failure. An empty module matches any module.
 func importFailure(ctx context.Context, c *client.Client, module string) string {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
-		return "" // the caller has an error to report already
+		return "" // the caller already has an error to report
 	}
 	for _, n := range doc.Value.Nodes {
 		for _, m := range n.Modules {
@@ -165,7 +167,8 @@ func importFailure(ctx context.Context, c *client.Client, module string) string 
 	return ""
 }
 
-// moduleErrors says which modules failed to load and which targets are not served, where and why.
+// moduleErrors describes which modules failed to load and which targets are not served, with the
+// node and the reason.
 func moduleErrors(nodes []client.Node) string {
 	var b strings.Builder
 	for _, n := range nodes {
@@ -186,7 +189,7 @@ func moduleErrors(nodes []client.Node) string {
 	return printable(b.String())
 }
 
-// printVersions says which nodes run which version, if they differ.
+// printVersions prints which nodes run which version, if the versions differ.
 func (a *app) printVersions(nodes []client.Node) {
 	names := map[string][]string{}
 	for _, n := range nodes {

@@ -50,7 +50,7 @@ func listObservations(ctx context.Context, a *app, c *client.Client, workspace s
 func formatObservation(o client.Observation) string {
 	name := o.Subject
 	if i := strings.LastIndex(name, " "); i > 0 && (o.Kind == "result" || o.Kind == "timer") {
-		name = name[:i] // without its place among equal ones
+		name = name[:i] // drop its index among identical names
 	}
 	switch o.Kind {
 	case "winner":
@@ -78,8 +78,8 @@ func formatObservation(o client.Observation) string {
 	return o.Kind + " " + name
 }
 
-// confirmForgetting warns if running a step again would forget a failure that it has handled, and
-// asks on a terminal. With keptIfStrict, a strict run needs neither.
+// confirmForgetting warns if rerunning a step would discard a failure that it has handled, and
+// prompts on a terminal. If keptIfStrict is set, a strict run needs neither.
 func (a *app) confirmForgetting(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
 	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
 	if err != nil || doc.Value.HandledFailure == "" {

@@ -23,16 +23,16 @@ by ssh, it prints the address.
 
 // openPage opens a page in the browser.
 func openPage(ctx context.Context, a *app, c *client.Client, workspace string, args []string) (err error) {
-	address := a.page(c, "runs")
+	address := a.webURL(c, "runs")
 	if len(args) > 0 {
-		if address, err = a.pageAbout(ctx, c, workspace, args[0]); err != nil {
+		if address, err = a.webURLFor(ctx, c, workspace, args[0]); err != nil {
 			return err
 		}
 	}
 	if a.json() {
 		return a.printJSONValue(map[string]string{"url": address})
 	}
-	if program := a.browser(); len(program) > 0 && a.stdoutTTY && opened(exec.Command(program[0], append(program[1:], address)...)) {
+	if program := a.browser(); len(program) > 0 && a.stdoutTTY && startBrowser(exec.Command(program[0], append(program[1:], address)...)) {
 		a.say("Opened %s", address)
 		return nil
 	}
@@ -40,8 +40,9 @@ func openPage(ctx context.Context, a *app, c *client.Client, workspace string, a
 	return err
 }
 
-// opened starts a browser, and tells whether that worked. Some go on until their window is closed.
-func opened(browser *exec.Cmd) bool {
+// startBrowser starts a browser and reports whether that succeeded. Some browsers do not exit until
+// their window is closed.
+func startBrowser(browser *exec.Cmd) bool {
 	if browser.Start() != nil {
 		return false
 	}
@@ -55,13 +56,13 @@ func opened(browser *exec.Cmd) bool {
 	}
 }
 
-// pageAbout is the address of the page about a run, or about a workflow.
-func (a *app) pageAbout(ctx context.Context, c *client.Client, workspace, word string) (string, error) {
+// webURLFor returns the web UI's URL for a run or a workflow.
+func (a *app) webURLFor(ctx context.Context, c *client.Client, workspace, word string) (string, error) {
 	run, _, _ := strings.Cut(word, ":")
-	if lone.MatchString(run) {
+	if bareName.MatchString(run) {
 		_, err := c.Run(ctx, workspace, run)
 		if err == nil {
-			return a.page(c, "run", run), nil
+			return a.webURL(c, "run", run), nil
 		}
 		if !client.IsCode(err, client.CodeNotFound) {
 			return "", fmt.Errorf("failed to get run: %w", err)
@@ -71,23 +72,24 @@ func (a *app) pageAbout(ctx context.Context, c *client.Client, workspace, word s
 	if err != nil {
 		return "", clierr.WithHint(fmt.Errorf("there is no run and no workflow %s", word), hintFor(err))
 	}
-	if _, err := registered(ctx, c, workspace, module, name); err != nil {
+	if _, err := registeredParameters(ctx, c, workspace, module, name); err != nil {
 		return "", err
 	}
-	return a.page(c, "workflows", module, name), nil
+	return a.webURL(c, "workflows", module, name), nil
 }
 
-// page is the address of a view of the page, on the node that has answered.
-func (a *app) page(c *client.Client, view ...string) string {
+// webURL returns the URL of a view of the web UI, on the node that responded.
+func (a *app) webURL(c *client.Client, view ...string) string {
 	for i, part := range view {
 		view[i] = url.PathEscape(part)
 	}
 	return c.Node() + "/#/" + strings.Join(view, "/") + "?" + url.Values{"workspace": {a.opts.workspace}}.Encode()
 }
 
-// browser is the command that opens an address in the user's browser, nil if there is none. Over ssh, it would open on the wrong machine.
+// browser returns the command that opens a URL in the user's browser, or nil if there is none. Over
+// SSH, a browser would open on the wrong machine.
 func (a *app) browser() []string {
-	if browser, _, _ := strings.Cut(a.getenv("BROWSER"), ":"); browser != "" { // others may follow
+	if browser, _, _ := strings.Cut(a.getenv("BROWSER"), ":"); browser != "" { // the first of a list
 		return strings.Fields(browser)
 	}
 	switch {

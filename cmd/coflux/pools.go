@@ -10,7 +10,7 @@ const noPools = "a mesh needs no pools to launch workers: each node runs work it
 
 // explainPools answers users who know pools from Coflux 0.11.
 func explainPools(_ context.Context, a *app, args []string) error {
-	if len(args) > 0 { // something was to be done
+	if len(args) > 0 { // an action was requested
 		return errors.New(noPools)
 	}
 	_, err := fmt.Fprintln(a.stdout, noPools)

@@ -16,31 +16,31 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// question is something that a run asks people and waits for.
+// question is a request for human input that a run is waiting for.
 type question struct {
 	id     string
 	prompt string
 	form   answerForm
 }
 
-// answerForm is what the command line needs to know of an answer's JSON Schema.
+// answerForm holds the parts of an answer's JSON Schema that the CLI needs.
 type answerForm struct {
 	Type   string            `json:"type"`
 	Format string            `json:"format"`
 	Enum   []json.RawMessage `json:"enum"`
 
-	schema json.RawMessage // all of it, nil if everything fits
+	schema json.RawMessage // the whole schema; nil if any value is valid
 }
 
 func parseAnswerForm(in *client.Input) (f answerForm) {
 	if in.Schema != nil {
 		f.schema = json.RawMessage(*in.Schema)
-		_ = json.Unmarshal(f.schema, &f) // what is more complicated has no example
+		_ = json.Unmarshal(f.schema, &f) // more complex schemas get no example
 	}
 	return f
 }
 
-// example is what may be typed, "" if that is not easy to say.
+// example returns an example answer, or "" if there is no simple one.
 func (f answerForm) example() string {
 	switch {
 	case len(f.Enum) > 0:
@@ -51,7 +51,7 @@ func (f answerForm) example() string {
 	return map[string]string{"boolean": "true", "integer": "1", "number": "1.5"}[f.Type]
 }
 
-// unquoted is a text as it may be typed, or JSON that is none.
+// unquoted returns a JSON string without its quotes, and any other JSON value unchanged.
 func unquoted(value json.RawMessage) string {
 	var text *string
 	if json.Unmarshal(value, &text) == nil && text != nil {
@@ -60,7 +60,7 @@ func unquoted(value json.RawMessage) string {
 	return string(value)
 }
 
-// parse reads an answer that a person typed. Texts need no quotes.
+// parse parses an answer that the user typed. Strings need no quotes.
 func (f answerForm) parse(typed string) (json.RawMessage, error) {
 	word := map[string]string{"y": "true", "yes": "true", "n": "false", "no": "false"}[strings.ToLower(typed)]
 	if f.Type == "boolean" && word != "" {
@@ -70,7 +70,7 @@ func (f answerForm) parse(typed string) (json.RawMessage, error) {
 	return json.RawMessage(text), err
 }
 
-// choices says what may be typed.
+// choices describes the valid answers.
 func (f answerForm) choices() string {
 	switch {
 	case len(f.Enum) > 0:
@@ -87,28 +87,28 @@ func (f answerForm) choices() string {
 	return cmp.Or(f.Type, "JSON or text")
 }
 
-// how says how to answer, with a command that can be copied.
-func (q question) how(program string) string {
+// answerHint explains how to answer the question, with a command that can be copied.
+func (q question) answerHint(program string) string {
 	if example := q.form.example(); example != "" {
 		return fmt.Sprintf("answer it with: %s inputs respond %s %s", program, q.id, human.ShellQuote(example))
 	}
 	return fmt.Sprintf("answer it with: %s inputs respond %s ANSWER ('inputs inspect %s' shows the form)", program, q.id, q.id)
 }
 
-// questions are those that a run waits for now.
+// questions tracks the questions that a run is currently waiting for.
 type questions struct {
-	client  *client.Client
-	program string     // how this program is called to answer one
-	mu      sync.Mutex // guards the rest
-	open    []question
-	ended   map[string]bool // answered here
+	client   *client.Client
+	program  string     // how to invoke this program to answer
+	mu       sync.Mutex // guards the fields below
+	open     []question
+	answered map[string]bool // answered by this process
 }
 
 func (a *app) newQuestions(c *client.Client) *questions {
-	return &questions{client: c, program: a.program(c), ended: map[string]bool{}}
+	return &questions{client: c, program: a.program(c), answered: map[string]bool{}}
 }
 
-// set takes over which questions are open, and gives those that are new.
+// set replaces the open questions with ids, and returns those that are new.
 func (q *questions) set(ctx context.Context, ids []string) (fresh []question) {
 	known := q.all()
 	var open []question
@@ -117,7 +117,7 @@ func (q *questions) set(ctx context.Context, ids []string) (fresh []question) {
 			open = append(open, known[i])
 			continue
 		}
-		if in, err := q.load(ctx, id); err == nil { // else it is tried again
+		if in, err := q.load(ctx, id); err == nil { // otherwise retried on the next call
 			open, fresh = append(open, in), append(fresh, in)
 		}
 	}
@@ -140,14 +140,15 @@ func (q *questions) load(ctx context.Context, id string) (question, error) {
 	return out, err
 }
 
-// all lists the open questions that were not answered here.
+// all returns the open questions that this process has not answered.
 func (q *questions) all() []question {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(q.open), func(o question) bool { return q.ended[o.id] })
+	return slices.DeleteFunc(slices.Clone(q.open), func(o question) bool { return q.answered[o.id] })
 }
 
-// respond answers a question with what a person typed. It gives the lines that say what is wrong with it.
+// respond answers a question with the user's input. On failure it returns lines that describe the
+// error.
 func (q *questions) respond(o question, typed string) []term.Line {
 	value, err := o.form.parse(typed)
 	if err == nil {
@@ -160,14 +161,14 @@ func (q *questions) respond(o question, typed string) []term.Line {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.ended[o.id] = true
+	q.answered[o.id] = true
 	return nil
 }
 
 // questionPollInterval is how often a live view asks the node what its run waits for.
 const questionPollInterval = time.Second
 
-// follow keeps the questions up to date until the run is over, or until stop is called.
+// follow keeps the questions up to date until the run finishes or stop is called.
 func (q *questions) follow(ctx context.Context, workspace, run string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -192,7 +193,7 @@ func (q *questions) follow(ctx context.Context, workspace, run string) (stop fun
 	}
 }
 
-// lines show the open questions below a tree.
+// lines renders the open questions for display below a tree.
 func (q *questions) lines() (lines []term.Line) {
 	for _, o := range q.all() {
 		for i, text := range strings.Split(o.prompt, "\n") {
@@ -202,12 +203,12 @@ func (q *questions) lines() (lines []term.Line) {
 			}
 			lines = append(lines, term.Line{term.Yellow(mark), term.Bold(text)})
 		}
-		lines = append(lines, term.Line{term.Dim("  " + o.how(q.program))})
+		lines = append(lines, term.Line{term.Dim("  " + o.answerHint(q.program))})
 	}
 	return lines
 }
 
-// text says on one line or more that the run waits for an answer, and how to give it.
+// text returns a multi-line message that the run is waiting for an answer, and how to provide it.
 func (q *questions) text(o question) string {
-	return "waiting for an answer: " + o.prompt + "\n  " + o.how(q.program)
+	return "waiting for an answer: " + o.prompt + "\n  " + o.answerHint(q.program)
 }

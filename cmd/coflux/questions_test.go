@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// asking is a node at which the run R1 asks one question, R1/i1, until it is answered with a boolean.
+// asking is a node at which the run R1 asks one question, R1/i1, until it is answered with a
+// boolean.
 func asking(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
 	t.Helper()
 	answered := make(chan struct{})
@@ -50,7 +51,8 @@ func asking(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
 	return a, stderr, c
 }
 
-// A run that waits for a person says so where there is no terminal, once, with the command that answers.
+// A run that waits for a person says so where there is no terminal, once, with the command that
+// answers.
 func TestWaitSaysWhatIsAsked(t *testing.T) {
 	t.Parallel()
 	a, stderr, c := asking(t)
@@ -101,7 +103,8 @@ func TestTerminalAsks(t *testing.T) {
 	}
 }
 
-// A terminal of macOS or Windows, where the questions of runs are not answered in place, can confirm what changes several runs.
+// A terminal of macOS or Windows, where the questions of runs are not answered in place, can
+// confirm what changes several runs.
 func TestTerminalConfirms(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// queueOptions show the executions without result.
+// queueOptions implements 'coflux queue', which shows the executions that have no result yet.
 type queueOptions struct{ noWatch bool }
 
 func (o *queueOptions) AddFlags(f *pflag.FlagSet) {
@@ -58,7 +58,7 @@ func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]s
 	return rows
 }
 
-// queueStatus says how far an execution is, and what has to come before it goes on.
+// queueStatus returns the status of an execution and what it is waiting for.
 func queueStatus(q client.Queued, paused bool, now time.Time) (status, waits string) {
 	called := orDash(strings.Join(slices.Concat(q.Inputs, q.Dependencies), ", "))
 	if len(q.Inputs) > 0 {

@@ -29,7 +29,7 @@ Every command takes these. Each can also be a variable (` + "`COFLUX_HOST=node2`
 func TestReference(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	out.WriteString(referenceHead + reference.Flags(flaghelp.Shown((&globalOptions{}).flags())))
+	out.WriteString(referenceHead + reference.Flags(flaghelp.Visible((&globalOptions{}).flags())))
 	var groups []string
 	shown := map[string]bool{} // long texts
 	for _, c := range commands() {
@@ -60,7 +60,7 @@ func TestReference(t *testing.T) {
 			own := newFlagSet(c.name)
 			c.options().AddFlags(own)
 			if own.HasAvailableFlags() {
-				out.WriteString("\n" + reference.Flags(flaghelp.Shown(own)))
+				out.WriteString("\n" + reference.Flags(flaghelp.Visible(own)))
 			}
 		}
 	}

@@ -21,7 +21,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// moduleOptions say where the modules are that a command runs here, and what runs them.
+// moduleOptions specifies the location of the modules that a command runs locally, and their
+// interpreter.
 type moduleOptions struct {
 	path   []string
 	python string
@@ -32,7 +33,7 @@ func (o *moduleOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; "+interpreter.Help)
 }
 
-// discoverOptions say which modules to import here, and with what.
+// discoverOptions specifies which modules to import locally, and with which interpreter or adapter.
 type discoverOptions struct {
 	moduleOptions
 	adapter []string
@@ -43,9 +44,10 @@ func (o *discoverOptions) AddFlags(f *pflag.FlagSet) {
 	o.moduleOptions.AddFlags(f)
 }
 
-// discover imports the modules in processes of this machine and gives what they have; all of them must be good.
+// discover imports the modules in local processes and returns their targets. It fails if any module
+// fails to import.
 func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (pyexec.Discovery, error) {
-	modules := first(args, a.listenv("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules)
+	modules := firstNonEmpty(args, a.getenvList("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules)
 	if len(modules) == 0 {
 		return pyexec.Discovery{}, clierr.WithHint(errors.New("no modules: name those whose workflows are meant"), "for example: example1.repo")
 	}
@@ -55,9 +57,9 @@ func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
 	pool, err := pyexec.New(pyexec.Config{
-		Adapter: first(o.adapter, a.listenv("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter), Python: o.python, Path: o.path,
+		Adapter: firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter), Python: o.python, Path: o.path,
 		Modules: modules, Scratch: scratch, Boot: "discover/" + rand.Text(), Executor: "spawn",
-		Logger: hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.Warn, Output: a.stderr}), // it names slow modules
+		Logger: hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.Warn, Output: a.stderr}), // warns about slow modules
 	})
 	if err != nil {
 		return pyexec.Discovery{}, err
@@ -80,10 +82,11 @@ func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (
 	return d, nil
 }
 
-// manifestsDiscoverOptions show what the modules have, without a node.
+// manifestsDiscoverOptions implements 'coflux manifests discover', which lists the workflows of
+// modules without contacting a node.
 type manifestsDiscoverOptions struct{ discoverOptions }
 
-// discovered is a target in the form in which manifests have it, without what is not set.
+// discovered is a target in manifest form, with unset fields omitted.
 type discovered struct {
 	pyexec.Target
 	Parameters []discoveredParameter `json:"parameters"`
@@ -135,7 +138,8 @@ func (o *manifestsDiscoverOptions) run(ctx context.Context, a *app, args []strin
 	return nil
 }
 
-// manifestsRegisterOptions make the workflows of modules known to the mesh.
+// manifestsRegisterOptions implements 'coflux manifests register', which registers the workflows of
+// modules with the mesh.
 type manifestsRegisterOptions struct{ discoverOptions }
 
 func (o *manifestsRegisterOptions) run(ctx context.Context, a *app, args []string) error {

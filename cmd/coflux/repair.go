@@ -42,7 +42,8 @@ func (o *continueOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the end of the run")
 }
 
-// runsRepairOptions give a step other arguments, or a result.
+// runsRepairOptions implements 'coflux runs repair', which gives a step different arguments or a
+// result.
 type runsRepairOptions struct {
 	continueOptions
 	value string
@@ -76,9 +77,9 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step, if all nodes have version 0.2.0 or newer. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run))
 	}
 	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
-	did := "Step %s, %s, has the result that you gave."
+	message := "Step %s, %s, has the result that you gave."
 	if len(o.named) > 0 {
-		did = "Step %s, %s, runs with the other arguments."
+		message = "Step %s, %s, runs with the other arguments."
 		r.Arguments, err = replacedArguments(ctx, c, workspace, found.Step, o.named)
 	} else if r.Result, err = parseArgument(o.value, client.Parameter{}); err != nil {
 		err = fmt.Errorf("--value is not JSON: %w", err)
@@ -89,16 +90,17 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
-	return o.continueRun(ctx, a, c, workspace, r, fmt.Sprintf(did, found.id(), found.Target))
+	return o.continueRun(ctx, a, c, workspace, r, fmt.Sprintf(message, found.id(), found.Target))
 }
 
-// replacedArguments are JSON texts by position. An argument that was a text stays one, also if it looks like a number.
+// replacedArguments returns the new arguments as JSON, keyed by position. An argument that was a
+// string remains a string, even if the new value looks like a number.
 func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, given []string) (map[string]string, error) {
 	named, err := parseNamedArguments(given)
 	if err != nil {
 		return nil, err
 	}
-	parameters, _ := registered(ctx, c, workspace, step.Module, step.Target) // tasks have none
+	parameters, _ := registeredParameters(ctx, c, workspace, step.Module, step.Target) // tasks have none
 	texts := map[string]string{}
 	for name, typed := range named {
 		position, err := strconv.Atoi(name)
@@ -124,7 +126,8 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 	return texts, nil
 }
 
-// wasString tells whether a step was called with a text at a position. What earlier repairs have put there does not count: it may have been a slip.
+// wasString reports whether a step was called with a text at a position. What earlier repairs have
+// put there does not count: it may have been a slip.
 func wasString(s *client.Step, position int) bool {
 	latest, _ := s.Latest()
 	for attempt := 2; attempt <= latest; attempt++ {
@@ -135,13 +138,14 @@ func wasString(s *client.Step, position int) bool {
 	return position <= len(s.Arguments) && strings.HasPrefix(string(s.Arguments[position-1].Data), `"`)
 }
 
-// confirmReruns finds out whether a repair would be refused, and asks the user if steps would run again.
+// confirmReruns finds out whether a repair would be refused, and asks the user if steps would run
+// again.
 func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.Client, workspace string, r *client.RepairRequest) error {
 	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	trial := *r
-	trial.Check = true
-	_, err := c.RepairStep(patient, workspace, trial)
+	dryRun := *r
+	dryRun.Check = true
+	_, err := c.RepairStep(patient, workspace, dryRun)
 	if e, _ := parseExecution(r.Step); err == nil && !r.Alone {
 		e.step = 1
 		codeOnly := len(r.Arguments) == 0 && r.Result == "" && r.ResultValue == ""
@@ -199,13 +203,14 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 type failedStep struct {
 	*client.Step
 	run string
-	// itemWithoutStep says that the step is a batch, which stands in for an item that has failed in it.
+	// itemWithoutStep is set if the step is a batch that stands in for one of its failed items.
 	itemWithoutStep bool
 }
 
 func (s failedStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
 
-// stepToRepair finds the step that a word names. Of a run, that is the innermost one from which its failure comes, also in a workflow that it has called.
+// stepToRepair returns the step that word names. If word names a run, it returns the innermost step
+// from which the run's failure originated, which may be in a workflow that the run called.
 func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, word string) (failedStep, error) {
 	e, err := a.resolveRunOrStep(ctx, c, workspace, word)
 	if err != nil {
@@ -246,9 +251,9 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 	}
 }
 
-// rootCause is the call of a failed step whose failure it has passed on, nil if it has failed by itself.
-// Of several calls with that error, it is the one that the traceback names. It is not certain if the
-// traceback names none of them.
+// rootCause is the call of a failed step whose failure it has passed on, nil if it has failed by
+// itself. Of several calls with that error, it is the one that the traceback names. It is not
+// certain if the traceback names none of them.
 func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
 	own := runview.Failure(s).Error
 	_, x := s.Latest()
@@ -276,8 +281,8 @@ func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain boo
 // stepFrame matches the name of the traceback frame that names the step an exception came from.
 var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
 
-// streamWriter returns the step whose stream has raised the error that a step has passed on, or nil.
-// That step counts as completed, because its result was the stream.
+// streamWriter returns the step whose stream has raised the error that a step has passed on, or
+// nil. That step counts as completed, because its result was the stream.
 func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 	own := runview.Failure(s).Error
 	if own == nil {
@@ -331,7 +336,7 @@ func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 			return batch // a timeout has no frames
 		}
 		if first := firstIndex(batch); batch.Target == target && first <= index && index < first+batch.Items {
-			found = batch // the last one, because a batch passes on what it has no time for
+			found = batch // take the last: a batch hands off items that it has no time for
 		}
 	}
 	return found

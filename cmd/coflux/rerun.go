@@ -27,7 +27,7 @@ are the failed ones:
 A run that another selected run called is left out, because its caller calls the workflow again.
 `
 
-// runsRerunOptions run a step once more, or several workflows.
+// runsRerunOptions implements 'coflux runs rerun', which reruns a step or several workflows.
 type runsRerunOptions struct {
 	bulk
 	noWait, sameVersion, keepFailures bool
@@ -47,15 +47,15 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	case len(args) == 0 && !o.given():
 		return errNoRun
 	case len(args) == 0:
-		o.outermost = true // a workflow that runs again calls the others again
+		o.outermost = true // a rerun workflow calls the others again
 		return o.bulk.run(ctx, a, "start %s again", "started again", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
 			patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
-			_, err := o.again(patient, c, workspace, run.RunID+":1")
+			_, err := o.rerun(patient, c, workspace, run.RunID+":1")
 			return err
 		})
 	case o.given():
-		return errBoth
+		return errIDAndSelection
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -76,11 +76,11 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	}
 	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	got, err := o.again(patient, c, workspace, e.stepID())
+	got, err := o.rerun(patient, c, workspace, e.stepID())
 	if err != nil {
 		return fmt.Errorf("failed to rerun step: %w", err)
 	}
-	c.Stale = false // there is a leader again, if there was none before
+	c.Stale = false // the request succeeded, so there is a leader
 	switch {
 	case o.noWait && a.json():
 		return a.printJSONValue(got)
@@ -97,7 +97,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	return a.waitStep(ctx, c, workspace, e)
 }
 
-func (o *runsRerunOptions) again(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
+func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
 	given := client.RerunOptions{SameVersion: o.sameVersion}
 	if o.flags.Changed("keep-failures") {
 		given.KeepFailures = &o.keepFailures
@@ -105,8 +105,8 @@ func (o *runsRerunOptions) again(ctx context.Context, c *client.Client, workspac
 	return c.RerunWith(ctx, workspace, step, given)
 }
 
-// confirmBatch warns before a batch runs again in which only some items have failed. On a terminal
-// it asks, and returns an error if the user declines.
+// confirmBatch warns before rerunning a batch in which only some items have failed. On a terminal
+// it prompts, and returns an error if the user declines.
 func (a *app) confirmBatch(ctx context.Context, c *client.Client, workspace string, e execution, yes bool) error {
 	if e.step == 1 {
 		return nil
@@ -114,7 +114,7 @@ func (a *app) confirmBatch(ctx context.Context, c *client.Client, workspace stri
 	doc, err := c.Run(ctx, workspace, e.run)
 	step := doc.Value.Steps[e.stepID()]
 	if err != nil || step == nil {
-		return nil // the rerun itself reports what is wrong
+		return nil // the rerun itself reports the error
 	}
 	if _, x := step.Latest(); x == nil || x.FailedItems == 0 || x.FailedItems >= step.Items {
 		return nil
@@ -126,9 +126,10 @@ func (a *app) confirmBatch(ctx context.Context, c *client.Client, workspace stri
 	return a.askUser("run the whole batch again")
 }
 
-// waitStep waits until a step is over that was run again, from the attempt on that e names, and shows its outcome.
+// waitStep waits for a rerun step to finish, in attempt e.attempt or a later one, and prints its
+// outcome.
 func (a *app) waitStep(ctx context.Context, c *client.Client, workspace string, e execution) error {
-	learn(ctx, c)
+	discoverNodes(ctx, c)
 	var view runView = noView{}
 	if a.stdoutTTY && !a.json() {
 		live, stop := a.follow(ctx, c, workspace, e.run, nil)
@@ -166,7 +167,7 @@ func (a *app) waitStep(ctx context.Context, c *client.Client, workspace string, 
 	return nil
 }
 
-// noView shows nothing of a run.
+// noView is a runView that prints nothing.
 type noView struct{}
 
 func (noView) update(*client.Run, []string)  {}

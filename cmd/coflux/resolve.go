@@ -16,20 +16,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
-// didYouMean refuses a name that does not exist. The hint has the known name that is most like it, and says where to find all.
-func didYouMean(refusal error, name string, known []string, all string) error {
+// didYouMean wraps the error for an unknown name with a hint that suggests the closest known name,
+// followed by listHint, which explains how to list all names.
+func didYouMean(refusal error, name string, known []string, listHint string) error {
 	if meant := nearest(name, known); meant != "" {
-		all = strings.TrimSpace(fmt.Sprintf("did you mean %s? %s", meant, all))
+		listHint = strings.TrimSpace(fmt.Sprintf("did you mean %s? %s", meant, listHint))
 	}
-	return clierr.WithHint(refusal, all)
+	return clierr.WithHint(refusal, listHint)
 }
 
-// notFound refuses a name as a node does.
+// notFound returns a not-found error like the one that a node returns.
 func notFound(message string) error {
 	return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: message}
 }
 
-// nearest is the known name that was probably meant, "" if there is none. Of MODULE/NAME, people may have typed the name alone.
+// nearest returns the known name that was probably intended, or "" if there is none. It also
+// matches NAME against MODULE/NAME.
 func nearest(name string, known []string) string {
 	if meant := suggest.Closest(name, known); meant != "" {
 		return meant
@@ -44,20 +46,21 @@ func nearest(name string, known []string) string {
 	return ends[suggest.Closest(name, slices.Sorted(maps.Keys(ends)))]
 }
 
-// explain adds to the refusal of a name that does not exist which one was probably meant. The usage of the command says of what kind it is.
+// explain adds the name that was probably intended to a not-found error. The command's usage
+// determines the kind of name.
 func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal error) error {
-	if a.asked == nil || !client.IsCode(refusal, client.CodeNotFound) || strings.Contains(hintFor(refusal), "did you mean") {
+	if a.activeClient == nil || !client.IsCode(refusal, client.CodeNotFound) || strings.Contains(hintFor(refusal), "did you mean") {
 		return refusal
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the command is refused in any case
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the command fails in any case
 	defer cancel()
-	from := *a.asked
+	from := *a.activeClient
 	from.Stale = true
-	workspace, _ := a.workspaceID(ctx, &from) // without one, there are still nodes and tokens
+	workspace, _ := a.workspaceID(ctx, &from) // nodes and tokens can be listed without one
 	for i, arg := range args {
 		c := &completer{app: a, words: strings.Fields(cmd.name), args: args[:i]}
 		place, _, _ := strings.Cut(c.argument(cmd), "[")
-		read := inMesh[place]
+		read := meshReaders[place]
 		if read == nil {
 			continue
 		}
@@ -72,15 +75,16 @@ func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal 
 	return refusal
 }
 
-// lone matches a name without its module.
-var lone = regexp.MustCompile(`^[\pL\pN_]+$`)
+// bareName matches a name without its module.
+var bareName = regexp.MustCompile(`^[\pL\pN_]+$`)
 
-// resolveWorkflow reads the name of a workflow: MODULE/NAME, or NAME alone if a single module has it.
+// resolveWorkflow reads the name of a workflow: MODULE/NAME, or NAME alone if a single module has
+// it.
 func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name string, err error) {
 	if i := strings.LastIndexByte(word, '/'); i > 0 && i < len(word)-1 {
 		return word[:i], word[i+1:], nil
 	}
-	if !lone.MatchString(word) {
+	if !bareName.MatchString(word) {
 		return "", "", notATarget(word)
 	}
 	c, workspace, err := a.workspace(ctx)
@@ -115,10 +119,11 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow %s", len(found), word), "write "+strings.Join(found, "/"+word+" or ")+"/"+word)
 }
 
-// dottedTarget matches a module and a target with a dot or a colon between them.
+// dottedTarget matches a module and a target separated by a dot or a colon.
 var dottedTarget = regexp.MustCompile(`^([\w.]*\w)[.:](\w+)$`)
 
-// notATarget refuses a word that does not name a workflow, and says what was probably meant.
+// notATarget returns the error for a word that does not name a workflow, with a hint on what was
+// probably intended.
 func notATarget(word string) error {
 	hint := "'coflux workflows' lists them"
 	if parts := dottedTarget.FindStringSubmatch(word); parts != nil {
@@ -127,8 +132,8 @@ func notATarget(word string) error {
 	return clierr.WithHint(fmt.Errorf("%q names no workflow: write MODULE/NAME, or the name alone", word), hint)
 }
 
-// resolveExecution reads how a run, a step of it or an attempt is named: RUN, RUN:STEP, RUN:STEP:ATTEMPT. STEP is a number, or the name of a task
-// that the run has called once.
+// resolveExecution reads how a run, a step of it or an attempt is named: RUN, RUN:STEP,
+// RUN:STEP:ATTEMPT. STEP is a number, or the name of a task that the run has called once.
 func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
 	e, err := parseExecution(word)
 	if err != nil || e.task == "" {
@@ -138,7 +143,7 @@ func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace,
 	if err != nil {
 		return e, fmt.Errorf("failed to get run: %w", err)
 	}
-	return e, e.settle(&doc.Value)
+	return e, e.resolveStep(&doc.Value)
 }
 
 // resolveRunOrStep is executionOf for commands that do not accept an attempt.
@@ -150,8 +155,8 @@ func (a *app) resolveRunOrStep(ctx context.Context, c *client.Client, workspace,
 	return e, err
 }
 
-// settle finds the step that has the name of a task.
-func (e *execution) settle(doc *client.Run) error {
+// resolveStep replaces the task name in e with the number of the matching step.
+func (e *execution) resolveStep(doc *client.Run) error {
 	if e.task == "" {
 		return nil
 	}

@@ -21,7 +21,7 @@ func rotateSecret(ctx context.Context, a *app, c *client.Client, _ []string) err
 		return fmt.Errorf("the mesh has no new secret yet: %w", err)
 	}
 	renewed, err := a.renewLogins(ctx, c, admin)
-	if err != nil { // the new token is shown below, because nothing else has it
+	if err != nil { // the new token is printed below, since it is stored nowhere else
 		a.say("warning: your login still has the old token: %v", err)
 	}
 	if a.json() {
@@ -38,7 +38,7 @@ func rotateSecret(ctx context.Context, a *app, c *client.Client, _ []string) err
 	return nil
 }
 
-// renewLogins gives the saved logins that used the first admin token the new one.
+// renewLogins replaces the first admin token with the new one in the saved logins that used it.
 func (a *app) renewLogins(ctx context.Context, c *client.Client, admin string) (bool, error) {
 	if _, err := c.Discover(ctx); admin == "" || !client.IsCode(err, client.CodeUnauthorized) {
 		return false, nil

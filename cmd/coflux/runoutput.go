@@ -12,12 +12,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// output collects what a run logs and prints, until it is taken to be shown.
+// output buffers what a run logs and prints until it is taken for display.
 type output struct {
 	client *client.Client
-	stop   func()          // ends follow; nil if it was not called
+	stop   func()          // stops follow; nil if follow was not called
 	mu     sync.Mutex      // guards the rest
-	query  client.LogQuery // for what comes behind the lines that were read
+	query  client.LogQuery // fetches the lines after those already read
 	lines  []outputLine    // that were not taken
 }
 
@@ -32,7 +32,8 @@ func newOutput(c *client.Client, workspace, run string) *output {
 	return &output{client: c, query: client.LogQuery{Run: run, Workspaces: []string{workspace}}}
 }
 
-// follow reads what arrives until stop is called, or ctx ends. A log that cannot be followed leaves the run's outcome unharmed.
+// follow reads new lines until stop is called or ctx is done. A failure to follow the log does not
+// affect the run's outcome.
 func (o *output) follow(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -64,11 +65,12 @@ func (o *output) add(ctx context.Context, page client.LogPage) error {
 	return nil
 }
 
-// outputPatience is how long the outcome of a run waits for the next part of its output.
-const outputPatience = 15 * time.Second
+// outputTimeout is how long the outcome of a run is delayed for the next page of its output.
+const outputTimeout = 15 * time.Second
 
-// read reads what is there and was not read, and calls shown, if it is not nil, after each part. An execution's output is stored before its result, but
-// a stream may be behind. It is over then. The error says why lines may be missing.
+// read stops following, fetches the remaining lines, and calls shown, if not nil, after each page.
+// An execution's output is stored before its result, but the followed stream may lag behind. The
+// error explains why lines may be missing.
 func (o *output) read(ctx context.Context, shown func()) error {
 	if o.stop != nil {
 		o.stop()
@@ -93,7 +95,7 @@ func missingOutputWarning(run string, err error) string {
 }
 
 func (o *output) readPart(ctx context.Context, q client.LogQuery) (more bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, outputPatience)
+	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
 	page, err := o.client.Logs(ctx, q)
 	if err != nil || len(page.Value.Logs) == 0 {
@@ -102,7 +104,7 @@ func (o *output) readPart(ctx context.Context, q client.LogQuery) (more bool, er
 	return page.Value.Cursor != nil, o.add(ctx, page.Value)
 }
 
-// take gives the lines that were not shown yet.
+// take removes and returns the lines that were not shown yet.
 func (o *output) take() []outputLine {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -111,16 +113,16 @@ func (o *output) take() []outputLine {
 	return lines
 }
 
-// line shows one line of output and whose it is.
+// line renders a line of output, prefixed with its execution.
 func (l outputLine) line(doc *client.Run) term.Line {
 	style := term.StylePlain
 	if l.level >= 0 && l.level < len(levels) {
 		style = levels[l.level].style
 	}
-	return term.Line{term.Dim("  " + l.whose(doc) + " │ "), {Style: style, Text: l.text}}
+	return term.Line{term.Dim("  " + l.label(doc) + " │ "), {Style: style, Text: l.text}}
 }
 
-// coloured is line for a terminal that shows the colours of the text.
+// coloured is like line, but preserves the colours in the text, for a terminal.
 func (l outputLine) coloured(doc *client.Run) term.Line {
 	out := l.line(doc)
 	last := out[len(out)-1]
@@ -131,8 +133,8 @@ func (l outputLine) coloured(doc *client.Run) term.Line {
 	return out
 }
 
-// whose is "step:attempt target".
-func (l outputLine) whose(doc *client.Run) string {
+// label returns "step:attempt target".
+func (l outputLine) label(doc *client.Run) string {
 	e, err := parseExecution(l.execution)
 	if err != nil {
 		return l.execution

@@ -25,7 +25,7 @@ the end of the run: live on a terminal, elsewhere silently.
 The exit status is 0 if the run has succeeded, and 1 if it has failed or goes on. With --no-wait, it only says whether the run could be shown.
 `
 
-// runsInspectOptions show a run.
+// runsInspectOptions implements 'coflux runs inspect'.
 type runsInspectOptions struct{ wait, noWait bool }
 
 func (o *runsInspectOptions) AddFlags(f *pflag.FlagSet) {
@@ -61,7 +61,7 @@ func (o *runsInspectOptions) run(ctx context.Context, a *app, args []string) err
 	return err
 }
 
-// step shows one step of a run, and what it has called.
+// step prints one step of a run and the steps that it called.
 func (o *runsInspectOptions) step(ctx context.Context, a *app, c *client.Client, workspace string, e execution) error {
 	if o.wait {
 		return a.waitStep(ctx, c, workspace, e)
@@ -92,31 +92,31 @@ func (o *runsInspectOptions) step(ctx context.Context, a *app, c *client.Client,
 	return errQuiet
 }
 
-// inspect shows a run as it is now.
+// inspect prints the current state of a run.
 func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run string) error {
 	doc, err := c.Run(ctx, workspace, run)
 	if err != nil {
 		return fmt.Errorf("failed to get run: %w", err)
 	}
 	root := rootResult(&doc.Value, run)
-	over := root != nil && !root.Open()
+	finished := root != nil && !root.Open()
 	switch {
 	case a.json():
-		if err := a.printJSON(doc.Raw); err != nil || over && root.OK() {
+		if err := a.printJSON(doc.Raw); err != nil || finished && root.OK() {
 			return err
 		}
-		if over {
+		if finished {
 			a.printFailure(root)
 		}
 		return errQuiet
-	case over:
+	case finished:
 		a.printTree(run, &doc.Value)
 		fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
 		return a.concludeTree(ctx, c, run, &doc.Value)
 	}
 	a.printTree(run, &doc.Value)
 	fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
-	if got, err := c.AwaitRun(ctx, workspace, run, 0); err == nil { // without a leader, the steps have to do
+	if got, err := c.AwaitRun(ctx, workspace, run, 0); err == nil { // without a leader, only the steps are shown
 		questions := a.newQuestions(c)
 		questions.set(ctx, got.Questions)
 		a.printLines(questions.lines())
@@ -156,11 +156,11 @@ func (a *app) printLines(lines []term.Line) {
 	}
 }
 
-// execution names a run, a step of it, or an attempt of that; 0 = not given.
+// execution identifies a run, one of its steps, or an attempt of that step. Zero means unspecified.
 type execution struct {
 	run           string
 	step, attempt int
-	task          string // names the step until settle has found its number
+	task          string // names the step until resolveStep has found its number
 }
 
 func parseExecution(s string) (execution, error) {
@@ -172,13 +172,13 @@ func parseExecution(s string) (execution, error) {
 			return e, clierr.WithHint(bad, "did you mean "+meant+"?")
 		}
 	}
-	if !lone.MatchString(e.run) || len(parts) > 3 {
+	if !bareName.MatchString(e.run) || len(parts) > 3 {
 		return e, bad
 	}
 	for i, p := range parts[1:] {
 		n, err := strconv.Atoi(p)
 		switch {
-		case i == 0 && err != nil && lone.MatchString(p):
+		case i == 0 && err != nil && bareName.MatchString(p):
 			e.task = p
 		case err != nil || n < 1:
 			return e, bad
@@ -193,9 +193,10 @@ func parseExecution(s string) (execution, error) {
 
 func (e execution) stepID() string { return fmt.Sprintf("%s:%d", e.run, e.step) }
 
-// find returns the execution that e names: the latest attempt if it names none, the root step if none.
+// find returns the execution that e identifies. The attempt defaults to the latest one, and the
+// step to the root step.
 func (e execution) find(doc *client.Run) (*client.Execution, error) {
-	if err := e.settle(doc); err != nil {
+	if err := e.resolveStep(doc); err != nil {
 		return nil, err
 	}
 	number := max(e.step, 1)
@@ -237,7 +238,7 @@ func showResult(ctx context.Context, a *app, args []string) error {
 		return err
 	case x.Result == nil:
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
-	case a.json(): // it says how the run has ended, and scripts expect the status 0
+	case a.json(): // the JSON includes the outcome, and scripts expect status 0
 		return a.printJSON(x.Result.Raw)
 	case resultStream(x.Result) != "":
 		err = a.printStream(ctx, c, workspace, resultStream(x.Result))
@@ -259,13 +260,14 @@ func (a *app) printResult(ctx context.Context, c *client.Client, r *client.Resul
 		return err
 	}
 	fmt.Fprintln(a.stdout, printable(text))
-	if how := inPython(r, a.opts.host, e.run); how != "" && e.step <= 1 {
+	if how := pythonResultHint(r, a.opts.host, e.run); how != "" && e.step <= 1 {
 		a.say("%s", how)
 	}
 	return nil
 }
 
-// formatResult is the value as JSON, or else what happened. The result of another execution is shown as such.
+// formatResult is the value as JSON, or else what happened. The result of another execution is
+// shown as such.
 func (a *app) formatResult(ctx context.Context, c *client.Client, r *client.Result) (string, error) {
 	for r.Result != nil {
 		r = r.Result

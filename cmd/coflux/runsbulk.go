@@ -17,11 +17,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// bulk changes all runs that flags select, after it has shown them and has asked.
+// bulk applies a change to all runs selected by flags, after listing them and asking for
+// confirmation.
 type bulk struct {
 	runSelection
 	yes bool
-	// outermost leaves out the runs that another selected run has called.
+	// outermost excludes the runs that were called by another selected run.
 	outermost bool
 }
 
@@ -31,19 +32,19 @@ func (b *bulk) AddFlags(f *pflag.FlagSet) {
 }
 
 const (
-	// bulkShown is how many runs are listed before the question whether to change them.
+	// bulkShown is the maximum number of runs listed before the confirmation prompt.
 	bulkShown = 20
-	// bulkAtOnce is how many runs are changed at the same time.
-	bulkAtOnce = 8
+	// bulkConcurrency is the number of runs that are changed concurrently.
+	bulkConcurrency = 8
 )
 
-// bulkResult is the JSON form of what became of the runs.
+// bulkResult is the JSON output of a bulk change.
 type bulkResult struct {
-	Changed []string           `json:"changed"` // ids of runs
-	Failed  map[string]failure `json:"failed"`  // why others could not be changed
+	Changed []string           `json:"changed"` // run IDs
+	Failed  map[string]failure `json:"failed"`  // errors of the other runs, by ID
 }
 
-// failure is an error whose JSON is its text, with the code of a refusal.
+// failure is an error that marshals to JSON as its message, including the code of a refusal.
 type failure struct{ error }
 
 func (f failure) Unwrap() error { return f.error }
@@ -51,8 +52,9 @@ func (f failure) Unwrap() error { return f.error }
 // MarshalText implements encoding.TextMarshaler.
 func (f failure) MarshalText() ([]byte, error) { return []byte(f.Error()), nil }
 
-// run changes the selected runs of which the status is one of those given. deed is "cancel %s", past "cancelled".
-func (b *bulk) run(ctx context.Context, a *app, deed, past string, statuses, fallback []string, change func(*client.Client, string, client.RunSummary) error) error {
+// run applies change to the selected runs whose status is one of statuses. action is a format such
+// as "cancel %s", and past is its past tense, such as "cancelled".
+func (b *bulk) run(ctx context.Context, a *app, action, past string, statuses, fallback []string, change func(*client.Client, string, client.RunSummary) error) error {
 	query, err := b.query(a.now())
 	if err != nil {
 		return err
@@ -69,7 +71,7 @@ func (b *bulk) run(ctx context.Context, a *app, deed, past string, statuses, fal
 	if err != nil {
 		return err
 	}
-	runs, err := selected(ctx, c, workspace, query)
+	runs, err := listAllRuns(ctx, c, workspace, query)
 	if err != nil {
 		return err
 	}
@@ -77,7 +79,7 @@ func (b *bulk) run(ctx context.Context, a *app, deed, past string, statuses, fal
 		runs = outermost(runs)
 	}
 	if len(runs) > 0 && !b.yes {
-		if err := a.confirm(fmt.Sprintf(deed, human.Count(len(runs), "run")), runs); err != nil {
+		if err := a.confirm(fmt.Sprintf(action, human.Count(len(runs), "run")), runs); err != nil {
 			return err
 		}
 	}
@@ -103,8 +105,8 @@ func (b *bulk) run(ctx context.Context, a *app, deed, past string, statuses, fal
 	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(len(result.Failed), "run"), past))
 }
 
-// selected reads all pages of a query.
-func selected(ctx context.Context, c *client.Client, workspace string, query client.RunQuery) (runs []client.RunSummary, err error) {
+// listAllRuns fetches all pages of a query.
+func listAllRuns(ctx context.Context, c *client.Client, workspace string, query client.RunQuery) (runs []client.RunSummary, err error) {
 	for query.Limit = 500; ; {
 		doc, err := c.Runs(ctx, workspace, query)
 		if err != nil {
@@ -118,7 +120,7 @@ func selected(ctx context.Context, c *client.Client, workspace string, query cli
 	}
 }
 
-// outermost leaves out the runs that another one of them has called.
+// outermost removes the runs that were called by another run in the list.
 func outermost(runs []client.RunSummary) []client.RunSummary {
 	ids := map[string]bool{}
 	for _, run := range runs {
@@ -127,8 +129,8 @@ func outermost(runs []client.RunSummary) []client.RunSummary {
 	return slices.DeleteFunc(runs, func(run client.RunSummary) bool { return ids[run.Parent] })
 }
 
-// confirm shows the runs and asks whether to change them.
-func (a *app) confirm(deed string, runs []client.RunSummary) error {
+// confirm lists the runs and asks whether to change them.
+func (a *app) confirm(action string, runs []client.RunSummary) error {
 	shown := *a
 	shown.stdout = a.stderr
 	if err := shown.table(runRows(runs[:min(len(runs), bulkShown)])); err != nil {
@@ -137,16 +139,16 @@ func (a *app) confirm(deed string, runs []client.RunSummary) error {
 	if more := len(runs) - bulkShown; more > 0 {
 		a.say("... and %d more", more)
 	}
-	return a.askUser(deed)
+	return a.askUser(action)
 }
 
-// askUser fails unless the user agrees to a deed.
-func (a *app) askUser(deed string) error {
+// askUser returns an error unless the user confirms action.
+func (a *app) askUser(action string) error {
 	readLine := a.terminalInput()
 	if readLine == nil {
-		return clierr.WithHint(fmt.Errorf("this would %s, and nobody can be asked without a terminal", deed), "add --yes to do it")
+		return clierr.WithHint(fmt.Errorf("this would %s, and nobody can be asked without a terminal", action), "add --yes to do it")
 	}
-	fmt.Fprintf(a.stderr, "Do you want to %s? [y/N] ", deed)
+	fmt.Fprintf(a.stderr, "Do you want to %s? [y/N] ", action)
 	answer, err := readLine()
 	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "y" && answer != "yes" {
 		return clierr.Failed(errors.New("nothing was changed"))
@@ -156,7 +158,7 @@ func (a *app) askUser(deed string) error {
 
 // terminalInput returns a function that reads the user's answer, or nil if there is no terminal.
 func (a *app) terminalInput() func() (string, error) {
-	if a.readLine == nil && a.password != nil { // stdin is a terminal, although no questions of runs are answered there
+	if a.readLine == nil && a.password != nil { // stdin is a terminal, although it is not used for questions from runs
 		return func() (string, error) { return bufio.NewReader(a.stdin).ReadString('\n') }
 	}
 	return a.readLine
@@ -166,7 +168,7 @@ func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) 
 	result := bulkResult{Changed: []string{}, Failed: map[string]failure{}}
 	var mu sync.Mutex // guards result
 	var all errgroup.Group
-	all.SetLimit(bulkAtOnce)
+	all.SetLimit(bulkConcurrency)
 	for _, run := range runs {
 		all.Go(func() error {
 			err := change(run)
@@ -192,7 +194,8 @@ instead of an id, it cancels all runs that they select and that are not over, af
   coflux runs cancel --workflow forecast --since 1h
 `
 
-// runsCancelOptions cancel a run or an execution, or several runs.
+// runsCancelOptions implements 'coflux runs cancel', which cancels a run, an execution or several
+// runs.
 type runsCancelOptions struct{ bulk }
 
 func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) error {
@@ -205,7 +208,7 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 		})
 	}
 	if o.given() {
-		return errBoth
+		return errIDAndSelection
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -223,9 +226,9 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	over := x.Result != nil && !x.Result.Open() && x.Result.Successor == nil && x.Result.Retry == nil
-	nothing := allDone(&doc.Value) && !writes(&doc.Value)
-	if !nothing { // steps that it has started may still run when it is over itself
+	finished := x.Result != nil && !x.Result.Open() && x.Result.Successor == nil && x.Result.Retry == nil
+	nothing := allDone(&doc.Value) && !hasOpenStreams(&doc.Value)
+	if !nothing { // its child steps may still be running after it has finished
 		if err := c.CancelExecution(ctx, workspace, x.ExecutionID); err != nil {
 			return fmt.Errorf("failed to cancel execution: %w", err)
 		}
@@ -233,7 +236,7 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	switch {
 	case a.json():
 		return a.printJSONValue(map[string]bool{"cancelled": !nothing})
-	case !over:
+	case !finished:
 		fmt.Fprintln(a.stdout, "Execution cancelled.")
 	case nothing:
 		fmt.Fprintf(a.stdout, "Nothing was cancelled: run %s is over.\n", e.run)
@@ -243,5 +246,5 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	return nil
 }
 
-// errBoth: an id and flags that select runs exclude each other.
-var errBoth = errors.New("an id was given together with flags that select runs: leave out one of them")
+// errIDAndSelection is returned if both an ID and flags that select runs are given.
+var errIDAndSelection = errors.New("an id was given together with flags that select runs: leave out one of them")

@@ -26,7 +26,7 @@ The packages that it needs stand in a comment at its top, as in other tools for 
   # ///
 `
 
-// runScriptOptions run a single file.
+// runScriptOptions implements 'coflux run', which runs a single file.
 type runScriptOptions struct {
 	submit   submitOptions
 	workflow string
@@ -56,13 +56,14 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	if err == nil {
 		err = o.submit.run(ctx, a, append([]string{p.Name + "/" + workflow}, arguments...))
 	}
-	if err != nil && !o.submit.begun && !errors.As(err, new(*client.LostError)) && d.Changed && d.Version == 1 {
-		_ = c.RemoveDeployment(ctx, workspace, p.Name) // otherwise nodes would serve code that has never run, until others need the room
+	if err != nil && !o.submit.submitted && !errors.As(err, new(*client.LostError)) && d.Changed && d.Version == 1 {
+		_ = c.RemoveDeployment(ctx, workspace, p.Name) // otherwise nodes would serve code that never ran until it is evicted
 	}
 	return err
 }
 
-// choose finds the workflow that is meant. The first argument may name it, unless the only workflow can take that word as an argument.
+// choose selects the workflow to run. The first argument may name it, unless the only workflow
+// could take that word as an argument.
 func (o *runScriptOptions) choose(ctx context.Context, a *app, c *client.Client, workspace, module string, args []string) (workflow string, arguments []string, err error) {
 	if o.workflow != "" {
 		return o.workflow, args, nil

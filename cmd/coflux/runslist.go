@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// runSelection are the flags that select runs.
+// runSelection holds the flags that select runs.
 type runSelection struct {
 	statuses     []string
 	workflow     string
@@ -28,7 +28,7 @@ type runSelection struct {
 	since, until string
 }
 
-// Of a run, status is one of these.
+// The possible statuses of a run.
 var (
 	openStatuses  = []string{"queued", "running", "waiting"}
 	endedStatuses = []string{"completed", "failed", "cancelled", "abandoned"}
@@ -43,12 +43,12 @@ func (s *runSelection) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.until, "until", "", "select runs that were started before `TIME`")
 }
 
-// given tells whether there is any of the flags.
+// given reports whether any of the flags is set.
 func (s *runSelection) given() bool {
 	return len(s.statuses) > 0 || s.workflow != "" || s.search != "" || len(s.labels) > 0 || s.since != "" || s.until != ""
 }
 
-// query checks the flags.
+// query validates the flags and converts them to a query.
 func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	for _, status := range s.statuses {
 		if !slices.Contains(openStatuses, status) && !slices.Contains(endedStatuses, status) {
@@ -56,7 +56,7 @@ func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 			return q, didYouMean(fmt.Errorf("there is no status %q: give --status one of %s", status, strings.Join(all, ", ")), status, all, "")
 		}
 	}
-	if s.search != "" && strings.Trim(s.search, "\" \t\n") == "" { // as if "$ID" had no value: not all runs are meant
+	if s.search != "" && strings.Trim(s.search, "\" \t\n") == "" { // e.g. an unset "$ID", which must not select all runs
 		return q, errors.New("--search has no words")
 	}
 	q.Statuses, q.Workflow, q.Search = s.statuses, s.workflow, s.search
@@ -83,15 +83,16 @@ node: and version: where and with which version of the code it ran, and label: h
   coflux runs list label:customer=4711 version:shop@12
 `
 
-// factKey matches the keys that a search knows. The colon of another word, as in "ValueError: no store", is a part of it.
-var factKey = regexp.MustCompile(`^(by|node|schedule|label|version):`)
+// searchKey matches the keys that a search recognizes. The colon in any other word, as in
+// "ValueError: no store", is part of that word.
+var searchKey = regexp.MustCompile(`^(by|node|schedule|label|version):`)
 
 // searchQuery is a line of words of the shell, of which each is one word of the search.
 func searchQuery(words []string) string {
 	var line []string
 	for _, word := range words {
 		if strings.Contains(word, " ") && !strings.Contains(word, `"`) {
-			key := factKey.FindString(word) // of by:Ann Lee
+			key := searchKey.FindString(word) // as in by:Ann Lee
 			word = key + `"` + word[len(key):] + `"`
 		}
 		line = append(line, word)
@@ -99,7 +100,7 @@ func searchQuery(words []string) string {
 	return strings.Join(line, " ")
 }
 
-// runsListOptions list runs.
+// runsListOptions implements 'coflux runs list'.
 type runsListOptions struct {
 	runSelection
 	limit  int
@@ -151,7 +152,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 	return nil
 }
 
-// runRows are the lines of a list of runs, with its head. A column that would be empty is left out.
+// runRows returns a table of runs, including the header. Empty columns are omitted.
 func runRows(runs []client.RunSummary) [][]string {
 	arguments := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Arguments != "" })
 	reason := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Error+r.Question != "" })
@@ -192,5 +193,6 @@ func formatReason(r client.RunSummary) string {
 	return r.Error + r.Question
 }
 
-// errNoRun: a command that changes runs needs one, or flags that select some.
+// errNoRun is returned if a command that changes runs is given neither a run nor flags that select
+// runs.
 var errNoRun = errors.New("no run was named: give its id, or select several with --status, --workflow, --since or --until")

@@ -63,20 +63,21 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 	return a.table(rows)
 }
 
-// callWidth is how long a call may be in a list.
+// callWidth is the maximum length of a call in a list.
 const callWidth = 70
 
-// formatScheduledCall is what a schedule starts: the workflow with its arguments. Of a shell command, only the command counts.
+// formatScheduledCall is what a schedule starts: the workflow with its arguments. Of a shell
+// command, only the command counts.
 func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedule) string {
 	text, arguments := s.Module+"/"+s.Target, s.Arguments
 	if s.Module == crontab.ShellModule {
 		arguments = arguments[:min(1, len(arguments))]
 	}
-	if s.Each != nil { // whenText has them
+	if s.Each != nil { // whenText covers them
 		arguments = nil
 	}
 	for _, value := range arguments {
-		argument := "..." // a list is not worth the loading of blobs
+		argument := "..." // not worth loading blobs for a list
 		if value.Type == "raw" && len(value.References) == 0 {
 			if shown, err := human.ValueText(ctx, c, &value); err == nil {
 				argument = shown
@@ -106,14 +107,15 @@ func formatNextRun(s client.Schedule) string {
 	return formatTimeInZone(*s.Next, s.Timezone)
 }
 
-// formatTimeInZone is a time on the clock of a time zone, with the name of that: a schedule says "0 2 * * *" of its own zone.
+// formatTimeInZone is a time on the clock of a time zone, with the name of that: a schedule says "0
+// 2 * * *" of its own zone.
 func formatTimeInZone(ms int64, zone string) string {
 	timezones.Refresh()
-	place, err := timezones.Load(zone)
-	if err != nil { // this machine does not know it
-		place = time.UTC
+	loc, err := timezones.Load(zone)
+	if err != nil { // the zone is unknown on this machine
+		loc = time.UTC
 	}
-	return time.UnixMilli(ms).In(place).Format(time.DateTime + " MST")
+	return time.UnixMilli(ms).In(loc).Format(time.DateTime + " MST")
 }
 
 // formatStranded says which run waits for what no node has.
@@ -126,7 +128,7 @@ func formatOutcome(o client.ScheduleOutcome) (run, status string) {
 	if o.RunID == nil {
 		return "-", "skipped: " + *o.Skipped
 	}
-	if o.Status == nil { // its record was removed, or the node is of an earlier build
+	if o.Status == nil { // its record was removed, or the node runs an older build
 		return *o.RunID, "-"
 	}
 	return *o.RunID, *o.Status
@@ -173,7 +175,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 		return a.printFields(rows)
 	}
 	if len(s.Requires) > 0 {
-		rows = append(rows, []string{"Requires", formatTags(withNames(ctx, c, s.Requires))})
+		rows = append(rows, []string{"Requires", formatTags(withNodeNames(ctx, c, s.Requires))})
 	}
 	if len(s.Labels) > 0 {
 		rows = append(rows, []string{"Labels", formatLabels(s.Labels)})
@@ -201,7 +203,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	return a.table(rows)
 }
 
-// schedulesPutOptions make or change a schedule.
+// schedulesPutOptions implements 'coflux schedules create' and 'coflux schedules update'.
 type schedulesPutOptions struct {
 	create                                          bool
 	cron, every, timezone, overlap, catchUp, jitter string
@@ -231,7 +233,7 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	}
 }
 
-// options are what the flags say, with their names in the interface.
+// options returns the values of the flags, keyed by their field names in the API.
 func (o *schedulesPutOptions) options() (map[string]any, error) {
 	out := map[string]any{}
 	for _, text := range []string{"cron", "timezone", "overlap", "calendar"} {
@@ -296,7 +298,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 			return err
 		}
 		rest = rest[1:]
-		if parameters, err = registered(ctx, c, workspace, r.Module, r.Target); err != nil {
+		if parameters, err = registeredParameters(ctx, c, workspace, r.Module, r.Target); err != nil {
 			return err
 		}
 	} else if len(rest)+len(o.named) > 0 {
@@ -305,7 +307,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 			return fmt.Errorf("failed to get schedules: %w", err)
 		}
 		if s, ok := doc.Value[name]; ok {
-			if parameters, err = registered(ctx, c, workspace, s.Module, s.Target); err != nil {
+			if parameters, err = registeredParameters(ctx, c, workspace, s.Module, s.Target); err != nil {
 				return err
 			}
 		}
@@ -318,19 +320,19 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 			return err
 		}
 	}
-	return byName(o.put(ctx, a, c, r), rest, o.named, parameters)
+	return withArgumentHint(o.put(ctx, a, c, r), rest, o.named, parameters)
 }
 
-// longStep matches an expression with a step of more than an hour in the field for minutes.
+// longStep matches a cron expression whose minute field has a step of an hour or more.
 var longStep = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
 
-// put has the schedule made or changed, and says when it is due next.
+// put creates or updates the schedule, and prints when it is next due.
 func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	did, change := "Updated", c.UpdateSchedule
+	verb, change := "Updated", c.UpdateSchedule
 	if o.create {
-		did, change = "Created", c.CreateSchedule
+		verb, change = "Created", c.CreateSchedule
 	}
 	if err := change(ctx, r); err != nil {
 		return err
@@ -349,7 +351,7 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	if len(next.Value.Times) > 0 {
 		due = " It is due next at " + next.Value.Times[0] + "."
 	}
-	_, err = fmt.Fprintf(a.stdout, "%s schedule '%s'.%s\n", did, printable(r.Name), due)
+	_, err = fmt.Fprintf(a.stdout, "%s schedule '%s'.%s\n", verb, printable(r.Name), due)
 	return err
 }
 

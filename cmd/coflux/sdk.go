@@ -19,7 +19,8 @@ one of poetry or uv. Run the command again after an upgrade. 'pip uninstall cofl
 has it already: there, the command only repairs files that another package has damaged.
 `
 
-// sdkInstallOptions write the Python package into an environment.
+// sdkInstallOptions implements 'coflux sdk install', which installs the Python package into an
+// environment.
 type sdkInstallOptions struct{ python string }
 
 func (o *sdkInstallOptions) AddFlags(f *pflag.FlagSet) {

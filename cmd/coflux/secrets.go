@@ -32,7 +32,8 @@ Windows adds to text: a byte order mark, and the carriage return of each line en
 
 Tasks that name it, as in @task(secrets=("DB_URL",)), find it in os.environ. Workspaces that are based on this one inherit it.`
 
-// secretsSetOptions set a secret of the workspace that the settings name.
+// secretsSetOptions implements 'coflux secrets set', which sets a secret in the configured
+// workspace.
 type secretsSetOptions struct{ file string }
 
 func (o *secretsSetOptions) AddFlags(f *pflag.FlagSet) {
@@ -40,8 +41,8 @@ func (o *secretsSetOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) error {
-	name, _, valued := strings.Cut(args[0], "=")
-	if valued || len(args) > 1 {
+	name, _, hasValue := strings.Cut(args[0], "=")
+	if hasValue || len(args) > 1 {
 		return clierr.WithHint(errors.New("the value of a secret cannot be an argument, because other users can see those"),
 			"run 'coflux secrets set "+name+"' and type it, or give it on stdin")
 	}
@@ -61,7 +62,7 @@ func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) erro
 	return a.changedSecret("Set", name)
 }
 
-// value reads the value from where it is given.
+// value reads the secret's value from the file, the terminal or stdin.
 func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (string, error) {
 	var text []byte
 	var err error
@@ -86,14 +87,15 @@ func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (str
 		return "", fmt.Errorf("the value cannot be stored: %w", err)
 	}
 	value = strings.TrimSuffix(value, "\n")
-	if ends := blankEnds(value); ends != "" {
+	if ends := describeWhitespace(value); ends != "" {
 		a.say("warning: the value of %s %s, which is stored with it", name, ends)
 	}
 	return value, nil
 }
 
-// blankEnds names the spaces and line ends around a value, which people do not see; "" if there are none.
-func blankEnds(value string) string {
+// describeWhitespace describes the leading and trailing whitespace of a value, which users cannot
+// see. It returns "" if there is none.
+func describeWhitespace(value string) string {
 	var found []string
 	rest := strings.TrimLeftFunc(value, unicode.IsSpace)
 	for _, end := range []struct{ verb, blanks string }{
@@ -112,7 +114,8 @@ func blankEnds(value string) string {
 	return strings.Join(found, " and ")
 }
 
-// readPassword reads a line from a terminal without showing it. The terminal is as before when ctx ends, too.
+// readPassword reads a line from the terminal without echo. It also restores the terminal if ctx is
+// done first.
 func readPassword(ctx context.Context) (line []byte, err error) {
 	fd := int(os.Stdin.Fd())
 	before, err := xterm.GetState(fd)
@@ -132,9 +135,9 @@ func readPassword(ctx context.Context) (line []byte, err error) {
 	}
 }
 
-// changedSecret says what was done.
-func (a *app) changedSecret(did, name string) error {
-	return a.report(map[string]string{"name": name}, "%s secret %s in workspace '%s'.\n", did, name, printable(a.opts.workspace))
+// changedSecret prints a confirmation that a secret was changed.
+func (a *app) changedSecret(verb, name string) error {
+	return a.report(map[string]string{"name": name}, "%s secret %s in workspace '%s'.\n", verb, name, printable(a.opts.workspace))
 }
 
 // listSecrets lists the names of the workspace's secrets.

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// sessionsListOptions list the agents of a workspace.
+// sessionsListOptions implements "sessions list", which lists the agents of a workspace.
 type sessionsListOptions struct{ watch bool }
 
 func (o *sessionsListOptions) AddFlags(f *pflag.FlagSet) {
@@ -29,8 +29,8 @@ func (o *sessionsListOptions) run(ctx context.Context, a *app, c *client.Client,
 	})
 }
 
-// shownTargets is how many targets a row names.
-const shownTargets = 4
+// maxShownTargets is the maximum number of targets listed in a row.
+const maxShownTargets = 4
 
 func sessionRows(sessions map[string]client.Session) [][]string {
 	rows := [][]string{{"Session", "Pool", "Targets", "Provides", "Load"}}
@@ -50,8 +50,8 @@ func sessionRows(sessions map[string]client.Session) [][]string {
 		if !s.Connected {
 			load += " (disconnected)"
 		}
-		if more := len(targets) - shownTargets; more > 0 {
-			targets = append(targets[:shownTargets], fmt.Sprintf("%d more", more))
+		if more := len(targets) - maxShownTargets; more > 0 {
+			targets = append(targets[:maxShownTargets], fmt.Sprintf("%d more", more))
 		}
 		rows = append(rows, []string{id, pool, orDash(strings.Join(targets, ", ")), formatTags(s.Provides), load})
 	}

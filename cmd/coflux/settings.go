@@ -19,11 +19,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
-// globalOptions are the flags that every command has, and the settings made of them.
+// globalOptions holds the flags common to all commands and the settings derived from them.
 type globalOptions struct {
 	config, host, project, token, workspace, output string
-	shownToken                                      string // of the command line, where it does not belong
-	secure                                          *bool  // nil = by the host's name
+	flagToken                                       string // from --token, which is refused
+	secure                                          *bool  // nil = depends on the host
 	workspaceSet                                    bool   // by a flag, a variable or the configuration file
 	help, version                                   bool
 }
@@ -35,46 +35,47 @@ func (g *globalOptions) flags() *pflag.FlagSet {
 	f.StringVarP(&g.workspace, "workspace", "w", "default", "use the workspace `NAME`")
 	f.StringVarP(&g.output, "output", "o", "", "print one `json` document on stdout")
 	f.StringVar(&g.project, "project", "", "use the project `ID`")
-	f.StringVar(&g.shownToken, "token", "", "")
-	_ = f.MarkHidden("token") // it exists
+	f.StringVar(&g.flagToken, "token", "", "")
+	_ = f.MarkHidden("token") // the flag exists
 	f.BoolVarP(&g.help, "help", "h", false, "explain the command")
 	f.BoolVar(&g.version, "version", false, "print the version")
 	return f
 }
 
-// fileSettings is what a configuration file may say.
+// fileSettings is the content of a configuration file.
 type fileSettings struct {
 	Host, Project, Token, Workspace, Output string
 	Secure                                  *bool
-	Modules                                 []string // of a worker; the documentation of Coflux 0.11 has them here too
+	Modules                                 []string // for a worker; the Coflux 0.11 docs also put them here
 	Worker                                  struct {
 		Adapter, Modules, Provides, Accepts []string
 		Concurrency                         int
 	}
-	Blobs struct { // of a worker
+	Blobs struct { // for a worker
 		Threshold int
 		Stores    []struct{ Type string }
 	}
 }
 
-// Keys of a configuration file, for those who have misspelled one.
+// Configuration file keys, used to suggest corrections for misspelled ones.
 var (
 	settingKeys = []string{"host", "project", "token", "workspace", "output", "secure", "modules", "worker", "blobs"}
 	workerKeys  = []string{"adapter", "modules", "provides", "accepts", "concurrency"}
 	blobsKeys   = []string{"threshold", "stores"}
-	// unusedKeys are others of Coflux 0.11. They mean nothing here, and do no harm.
+	// unusedKeys are other keys of Coflux 0.11. They are accepted and ignored.
 	unusedKeys = []string{"team", "log_level", "logs", "metrics", "server", "session"}
 )
 
-// settingsError is a slip in the configuration file. A command that went on without the file could act on another mesh or workspace.
+// settingsError is an error in the configuration file. A command that continued without the file
+// could act on the wrong mesh or workspace.
 type settingsError struct{ error }
 
 func (e settingsError) Unwrap() error { return e.error }
 
-// readSettings reads a configuration file. Only one that was asked for has to be there.
-func readSettings(name string, asked bool) (s fileSettings, err error) {
+// readSettings reads a configuration file. A missing file is an error only if required is set.
+func readSettings(name string, required bool) (s fileSettings, err error) {
 	text, err := decode.File(name)
-	if errors.Is(err, fs.ErrNotExist) && !asked {
+	if errors.Is(err, fs.ErrNotExist) && !required {
 		return s, nil
 	}
 	if err != nil {
@@ -101,7 +102,8 @@ func readSettings(name string, asked bool) (s fileSettings, err error) {
 	return s, nil
 }
 
-// resolve fills the settings that no flag gave: environment, then file, then the flag's default.
+// resolve fills in the settings not set by flags, from the environment, then the configuration
+// file, then the flag's default.
 func (a *app) resolve(flags *pflag.FlagSet) error {
 	g := &a.opts
 	if flags.Changed("token") {
@@ -160,14 +162,14 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 	return nil
 }
 
-// getenv is the value of a variable, empty if it is not set.
+// getenv returns the value of an environment variable, or "" if it is not set.
 func (a *app) getenv(name string) string {
 	v, _ := a.env(name)
 	return decode.Value(v)
 }
 
-// first gives the first list that is not empty.
-func first(lists ...[]string) []string {
+// firstNonEmpty returns the first list that is not empty.
+func firstNonEmpty(lists ...[]string) []string {
 	for _, l := range lists {
 		if len(l) > 0 {
 			return l
@@ -176,8 +178,8 @@ func first(lists ...[]string) []string {
 	return nil
 }
 
-// listenv is a variable that holds a list with commas.
-func (a *app) listenv(name string) (list []string) {
+// getenvList returns the items of a comma-separated environment variable.
+func (a *app) getenvList(name string) (list []string) {
 	for item := range strings.SplitSeq(a.getenv(name), ",") {
 		if item = strings.TrimSpace(item); item != "" {
 			list = append(list, item)
@@ -186,14 +188,15 @@ func (a *app) listenv(name string) (list []string) {
 	return list
 }
 
-// lookupEnv treats an empty variable as absent, but for the workspace, whose emptiness is an error.
+// lookupEnv treats an empty variable as unset, except for COFLUX_WORKSPACE, where an empty value is
+// an error.
 func (a *app) lookupEnv(name string) (string, bool) {
 	v, set := a.env(name)
 	v = decode.Value(v)
 	return v, v != "" || set && name == "COFLUX_WORKSPACE"
 }
 
-// baseURLs makes URLs of hosts with commas.
+// baseURLs converts a comma-separated list of hosts to URLs.
 func baseURLs(hosts string, secure *bool) (all []string, err error) {
 	for host := range strings.SplitSeq(hosts, ",") {
 		base, err := baseURL(strings.TrimSpace(host), secure)
@@ -205,27 +208,28 @@ func baseURLs(hosts string, secure *bool) (all []string, err error) {
 	return all, nil
 }
 
-// baseURL makes a URL of "name[:port]", or of "https://name/path" if a proxy has the mesh below a path. Nodes of this version speak plain HTTP, so
-// TLS is off unless secure or a scheme in front of the host says otherwise (a proxy may bring it).
+// baseURL converts "name[:port]" to a URL. It also accepts "https://name/path" for a mesh that a
+// proxy serves under a path. Nodes of this version speak plain HTTP, so TLS is off unless secure or
+// the scheme of host enables it (a proxy may terminate TLS).
 func baseURL(host string, secure *bool) (string, error) {
 	bad := func() (string, error) {
 		return "", fmt.Errorf("the host %q is not of the form NAME[:PORT]: check --host, COFLUX_HOST or host in the configuration file", host)
 	}
-	name, on := strings.TrimSuffix(host, "/"), false
+	name, useTLS := strings.TrimSuffix(host, "/"), false
 	switch scheme, rest, found := strings.Cut(host, "://"); {
 	case !found:
-		on = secure != nil && *secure
+		useTLS = secure != nil && *secure
 	case scheme == "http" || scheme == "https":
-		name, on = strings.TrimSuffix(rest, "/"), scheme == "https"
+		name, useTLS = strings.TrimSuffix(rest, "/"), scheme == "https"
 	default:
 		return bad()
 	}
-	name, path, below := strings.Cut(name, "/")
-	if name == "" || strings.ContainsAny(name+path, "?#@ \t") || below && !strings.Contains(host, "://") {
+	name, path, hasPath := strings.Cut(name, "/")
+	if name == "" || strings.ContainsAny(name+path, "?#@ \t") || hasPath && !strings.Contains(host, "://") {
 		return bad()
 	}
 	port := "7777"
-	if below {
+	if hasPath {
 		port = "80"
 	}
 	if h, p, err := net.SplitHostPort(name); err == nil {
@@ -234,7 +238,7 @@ func baseURL(host string, secure *bool) (string, error) {
 		}
 		name, port = h, p
 	} else {
-		if on {
+		if useTLS {
 			port = "443"
 		}
 		if strings.Count(name, ":") == 1 {
@@ -243,10 +247,10 @@ func baseURL(host string, secure *bool) (string, error) {
 		name = strings.Trim(name, "[]")
 	}
 	u := url.URL{Scheme: "http", Host: net.JoinHostPort(name, port)}
-	if below {
+	if hasPath {
 		u.Path = "/" + path
 	}
-	if on {
+	if useTLS {
 		u.Scheme = "https"
 	}
 	return u.String(), nil

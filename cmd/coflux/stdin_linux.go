@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readLine gives the next line that is typed, without what was typed before it was asked for.
+// readLine discards pending terminal input and returns the next line typed.
 func readLine() (string, error) {
-	_ = unix.IoctlSetInt(int(os.Stdin.Fd()), unix.TCFLSH, unix.TCIFLUSH) // else the next line may be an older one
+	_ = unix.IoctlSetInt(int(os.Stdin.Fd()), unix.TCFLSH, unix.TCIFLUSH) // otherwise the next line may be stale
 	return bufio.NewReader(os.Stdin).ReadString('\n')
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// streamWait is how long a node waits for the next item before it says that there is none.
+// streamWait is how long a node waits for the next item before it returns an empty page.
 const streamWait = 30 * time.Second
 
 // resultStream is the id of the stream that a result is, "" if it is something else.
@@ -24,7 +24,7 @@ func resultStream(r *client.Result) string {
 	return value.ID
 }
 
-// printStream prints the items of a stream as they come, each as a line of JSON.
+// printStream prints the items of a stream as they arrive, one line of JSON each.
 func (a *app) printStream(ctx context.Context, c *client.Client, workspace, stream string) error {
 	for next := int64(0); ; {
 		page, err := c.ReadStream(ctx, workspace, stream, next, streamWait)

@@ -37,9 +37,9 @@ can take a step, the command says why. The exit status is 0 if the workflow retu
   coflux submit --result shop/total 2026-12 | jq .revenue
 `
 
-// submitOptions start a workflow.
+// submitOptions implements "submit", which starts a workflow.
 type submitOptions struct {
-	apart          bool // module and target are two arguments
+	separateTarget bool // module and target are two arguments
 	noWait, result bool
 	named          []string
 	idempotencyKey string
@@ -51,9 +51,9 @@ type submitOptions struct {
 	labels         []string
 	noRequires     bool
 	memo, noMemo   bool
-	begun          bool // there is a run
+	submitted      bool // a run was created
 	flags          *pflag.FlagSet
-	start          time.Time // what at says; zero = at once
+	start          time.Time // parsed from at; zero = immediately
 }
 
 func (o *submitOptions) AddFlags(f *pflag.FlagSet) {
@@ -102,17 +102,17 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	got, err := o.begin(ctx, a, c, module, target, args)
+	got, err := o.submit(ctx, a, c, module, target, args)
 	if err != nil {
 		return err
 	}
 	workspace := got.WorkspaceID
-	o.begun = true
+	o.submitted = true
 	if got.Warning != "" {
 		a.say("warning: %s", got.Warning)
 	}
 	if a.stdoutTTY && !a.json() {
-		a.say("%s", a.page(c, "run", got.RunID))
+		a.say("%s", a.webURL(c, "run", got.RunID))
 	}
 	o.noWait = o.noWait || o.at != "" && !o.result
 	switch {
@@ -127,22 +127,22 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 		fmt.Fprintln(a.stdout, got.RunID)
 	}
 	var output *output
-	if !a.json() { // a reader of the document does not read the rest
+	if !a.json() { // the caller reads only the JSON document
 		output = newOutput(c, workspace, got.RunID)
 	}
 	return a.waitRun(ctx, c, workspace, got.RunID, output)
 }
 
-// target takes the workflow out of the arguments.
+// target splits args into the workflow's module, its name and the remaining arguments.
 func (o *submitOptions) target(ctx context.Context, a *app, args []string) (module, target string, rest []string, err error) {
-	if o.apart {
+	if o.separateTarget {
 		return args[0], args[1], args[2:], nil
 	}
 	module, target, err = a.resolveWorkflow(ctx, args[0])
 	return module, target, args[1:], err
 }
 
-// ensureWorkspace looks the workspace up and creates it if it is missing.
+// ensureWorkspace looks up the workspace and creates it if it does not exist.
 func (a *app) ensureWorkspace(ctx context.Context) (*client.Client, string, error) {
 	c, err := a.client()
 	if err != nil {
@@ -161,7 +161,7 @@ func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, er
 	id, err := c.CreateWorkspace(patient, a.opts.workspace, "")
 	var refused *client.Error
 	if errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`) {
-		// Another client was faster.
+		// Another client created it first.
 		if id, err = a.workspaceID(ctx, c); err == nil && id == "" {
 			err = fmt.Errorf("workspace not found: %s", a.opts.workspace)
 		}
@@ -174,7 +174,8 @@ func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, er
 	return id, nil
 }
 
-// definition reads how a workflow is registered. If a node still imports its module, that is waited for.
+// definition returns the registered definition of a workflow. It waits if a node is still importing
+// the module.
 func definition(ctx context.Context, c *client.Client, workspace, module, target string) (client.Document[client.Workflow], error) {
 	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
@@ -189,14 +190,15 @@ func definition(ctx context.Context, c *client.Client, workspace, module, target
 	}
 }
 
-// begin submits by a single request, for which the node reads the arguments. If it refuses that, the longer way says what is wrong, or does without: the workspace
-// may have to be created, and an older node does not read arguments.
-func (o *submitOptions) begin(ctx context.Context, a *app, c *client.Client, module, target string, args []string) (client.Submitted, error) {
+// submit submits the run in a single request and lets the node parse the arguments. If the node
+// refuses, it falls back to submitStepwise, which either explains the error or succeeds: the
+// workspace may need to be created, and older nodes do not parse arguments.
+func (o *submitOptions) submit(ctx context.Context, a *app, c *client.Client, module, target string, args []string) (client.Submitted, error) {
 	named, err := parseNamedArguments(o.named)
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	options, err := o.replaced()
+	options, err := o.overrides()
 	if err != nil {
 		return client.Submitted{}, err
 	}
@@ -215,8 +217,8 @@ func (o *submitOptions) begin(ctx context.Context, a *app, c *client.Client, mod
 	return o.submitStepwise(ctx, c, workspace, module, target, args)
 }
 
-// replaced are the registered options that flags replace.
-func (o *submitOptions) replaced() (map[string]json.RawMessage, error) {
+// overrides returns the registered options that flags override.
+func (o *submitOptions) overrides() (map[string]json.RawMessage, error) {
 	options := map[string]json.RawMessage{}
 	if o.flags.Changed("delay") {
 		options["delay"] = json.RawMessage(fmt.Sprintf("%.0f", o.delay*1000))
@@ -252,13 +254,14 @@ func (o *submitOptions) replaced() (map[string]json.RawMessage, error) {
 	return options, nil
 }
 
-// submitStepwise starts a workflow that is registered.
+// submitStepwise fetches the parameters of a registered workflow, prepares the arguments locally
+// and submits the run.
 func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, workspace, module, target string, args []string) (client.Submitted, error) {
-	parameters, err := registered(ctx, c, workspace, module, target)
+	parameters, err := registeredParameters(ctx, c, workspace, module, target)
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	options, err := o.replaced()
+	options, err := o.overrides()
 	if err != nil {
 		return client.Submitted{}, err
 	}
@@ -275,12 +278,12 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 		return client.Submitted{}, err
 	}
 	got, err := o.send(ctx, c, client.SubmitRequest{WorkspaceID: workspace, Module: module, Target: target, Arguments: texts, Named: named, Options: options})
-	return got, byName(err, args, o.named, parameters)
+	return got, withArgumentHint(err, args, o.named, parameters)
 }
 
-// byName adds to a refusal which argument was meant by a name that the workflow does not have, or how one that was typed as NAME=VALUE is given
-// by its name.
-func byName(refusal error, args, named []string, parameters []client.Parameter) error {
+// withArgumentHint adds a hint to a refusal: the closest parameter to an unknown argument name, or
+// how to pass a positional NAME=VALUE with --arg.
+func withArgumentHint(refusal error, args, named []string, parameters []client.Parameter) error {
 	if !client.IsCode(refusal, client.CodeBadRequest) {
 		return refusal
 	}
@@ -302,7 +305,7 @@ func byName(refusal error, args, named []string, parameters []client.Parameter) 
 }
 
 func (o *submitOptions) send(ctx context.Context, c *client.Client, r client.SubmitRequest) (client.Submitted, error) {
-	learn(ctx, c)
+	discoverNodes(ctx, c)
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	r.IdempotencyKey = o.idempotencyKey
@@ -310,14 +313,15 @@ func (o *submitOptions) send(ctx context.Context, c *client.Client, r client.Sub
 	if err != nil {
 		return got, fmt.Errorf("failed to submit workflow: %w", err)
 	}
-	c.Stale = false // there is a leader again, if there was none before
+	c.Stale = false // a successful submission means there is a leader
 	return got, nil
 }
 
-// registered gives the parameters of a workflow, and an error that says what is wrong if it is not registered.
-func registered(ctx context.Context, c *client.Client, workspace, module, target string) ([]client.Parameter, error) {
+// registeredParameters returns the parameters of a workflow. If the workflow is not registered, the
+// error explains why.
+func registeredParameters(ctx context.Context, c *client.Client, workspace, module, target string) ([]client.Parameter, error) {
 	def, err := definition(ctx, c, workspace, module, target)
-	if err == nil && def.Value.Configuration == nil { // it has run before
+	if err == nil && def.Value.Configuration == nil { // known only from past runs
 		err = &client.Error{Status: 404, Code: client.CodeNotFound, Message: fmt.Sprintf("workflow %s/%s is not registered any more", module, target)}
 	}
 	if err == nil {

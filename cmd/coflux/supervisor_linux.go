@@ -2,5 +2,6 @@ package main
 
 import "github.com/coflux-mesh/coflux/pyexec/supervisor"
 
-// supervisorMain runs the supervisor of a node or worker if this process was started as one, and then returns true.
+// supervisorMain runs the supervisor of a node or worker if this process was started as one, and
+// reports whether it did.
 func supervisorMain() bool { return supervisor.Main() }

@@ -8,20 +8,21 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 )
 
-// table prints rows in columns; the first row is the head. A terminal gets what fits, anything else gets all.
+// table prints rows in columns; the first row is the header. On a terminal it prints only what
+// fits, otherwise everything.
 func (a *app) table(rows [][]string) error {
-	room := 0
+	maxWidth := 0
 	if a.stdoutTTY {
-		room, _ = a.size()
+		maxWidth, _ = a.size()
 	}
-	lines, left := term.Table(rows, room, a.now())
+	lines, dropped := term.Table(rows, maxWidth, a.now())
 	for _, l := range lines {
-		if _, err := fmt.Fprintln(a.stdout, l.Render(room, a.styled())); err != nil {
+		if _, err := fmt.Fprintln(a.stdout, l.Render(maxWidth, a.styled())); err != nil {
 			return err
 		}
 	}
-	if len(left) > 0 {
-		a.say("%s", term.OmittedNote(left))
+	if len(dropped) > 0 {
+		a.say("%s", term.OmittedNote(dropped))
 	}
 	if a.paused != "" {
 		a.say("%s", a.paused)
@@ -29,7 +30,8 @@ func (a *app) table(rows [][]string) error {
 	return nil
 }
 
-// printFields prints names with what they mean, one a line. Long texts go on below themselves on a terminal.
+// printFields prints names with what they mean, one a line. Long texts go on below themselves on a
+// terminal.
 func (a *app) printFields(rows [][]string) error {
 	names := 0
 	for _, row := range rows {
@@ -39,8 +41,8 @@ func (a *app) printFields(rows [][]string) error {
 		indent := names + term.ColumnGap
 		text := printable(row[1])
 		if a.stdoutTTY {
-			room, _ := a.size()
-			text = flaghelp.Wrap(text, room, indent, indent)
+			maxWidth, _ := a.size()
+			text = flaghelp.Wrap(text, maxWidth, indent, indent)
 		}
 		if _, err := fmt.Fprintln(a.stdout, strings.TrimRight(term.Pad(row[0], indent)+text, " ")); err != nil {
 			return err

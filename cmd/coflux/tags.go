@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// parseTags reads tags as they are given to flags: name:value, or name for name:true; semicolons separate them too.
+// parseTags reads tags as they are given to flags: name:value, or name for name:true; semicolons
+// separate them too.
 func parseTags(items []string) map[string][]string {
 	tags := map[string][]string{}
 	for _, item := range items {
@@ -37,8 +38,9 @@ func formatTags(tags map[string][]string) string {
 	return orDash(strings.Join(parts, ", "))
 }
 
-// withNames has the names of nodes where tags have their ids, as those of an imported crontab do.
-func withNames(ctx context.Context, c *client.Client, tags map[string][]string) map[string][]string {
+// withNodeNames returns tags with node IDs replaced by node names. The tags of an imported crontab
+// contain such IDs.
+func withNodeNames(ctx context.Context, c *client.Client, tags map[string][]string) map[string][]string {
 	doc, err := c.Nodes(ctx)
 	if len(tags["node"]) == 0 || err != nil {
 		return tags

@@ -80,7 +80,7 @@ func formatWorkspaces(t client.Token) string {
 	return text
 }
 
-// tokensCreateOptions create a token.
+// tokensCreateOptions implements "tokens create".
 type tokensCreateOptions struct {
 	name, role, expires string
 	workspaces          []string

@@ -12,14 +12,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// liveRun is what is followed of a run besides its steps: progress, questions, and what it prints unless that is not wanted.
+// liveRun holds what is followed besides the steps of a run: its progress, its questions and,
+// optionally, its output.
 type liveRun struct {
 	progress  *runview.Progress
 	questions *questions
 	output    *output // may be nil
 }
 
-// follow begins to follow a run; stop ends it.
+// follow starts following a run until stop is called.
 func (a *app) follow(ctx context.Context, c *client.Client, workspace, run string, output *output) (l *liveRun, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &liveRun{questions: a.newQuestions(c), output: output}
@@ -39,17 +40,17 @@ func (a *app) follow(ctx context.Context, c *client.Client, workspace, run strin
 	}
 }
 
-// treeView redraws the steps in place, with the open questions below them; what the run prints goes above. If readLine is set, it asks the
-// questions there and then.
+// treeView redraws the steps in place, with the run's output above them and open questions below.
+// If readLine is set, it prompts for answers interactively.
 type treeView struct {
 	run      string
 	live     *liveRun
 	screen   *term.Screen
-	readLine func() (string, error) // gives a line that is typed from now on
+	readLine func() (string, error) // returns the next line typed
 
-	asking *question // stands on the terminal, which is not redrawn meanwhile
-	typed  chan typedLine
-	later  map[string]bool // questions that the person left open
+	asking  *question // being prompted for; redrawing is paused meanwhile
+	typed   chan typedLine
+	skipped map[string]bool // questions that the user left open
 }
 
 type typedLine struct {
@@ -70,7 +71,7 @@ func (v *treeView) tick(doc *client.Run, now time.Time) {
 	}
 }
 
-// print writes what the run has printed since it last did.
+// print writes the output that the run has produced since the last call.
 func (v *treeView) print(doc *client.Run) {
 	if v.live.output == nil {
 		return
@@ -99,16 +100,16 @@ func (v *treeView) finish(doc *client.Run, now time.Time) {
 	v.screen.Finish(term.Wrap(runview.Tree(v.run, doc, now, v.live.progress), width))
 }
 
-// ask puts the first question that was not left open on the terminal.
+// ask prompts for the first question that the user has not skipped.
 func (v *treeView) ask() {
 	open := v.live.questions.all()
-	i := slices.IndexFunc(open, func(q question) bool { return !v.later[q.id] })
+	i := slices.IndexFunc(open, func(q question) bool { return !v.skipped[q.id] })
 	if i < 0 {
 		return
 	}
 	v.asking = &open[i]
 	v.screen.Prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.asking.form.choices()))
-	if v.typed == nil { // else the line for a question that was answered elsewhere is still awaited
+	if v.typed == nil { // otherwise a read is still pending from a question answered elsewhere
 		v.typed = make(chan typedLine, 1)
 		go func(to chan<- typedLine) {
 			text, err := v.readLine()
@@ -117,7 +118,7 @@ func (v *treeView) ask() {
 	}
 }
 
-// answered tells whether the question on the terminal is over, and hands the answer on that was typed.
+// answered reports whether the current prompt has finished, and submits the typed answer, if any.
 func (v *treeView) answered() bool {
 	q := *v.asking
 	select {
@@ -126,9 +127,9 @@ func (v *treeView) answered() bool {
 		v.screen.Keep(l.err == nil)
 		switch text := strings.TrimSpace(l.text); {
 		case l.err != nil:
-			v.readLine = nil // the input has ended
+			v.readLine = nil // end of input
 		case text == "":
-			v.later[q.id] = true
+			v.skipped[q.id] = true
 		default:
 			v.screen.Print(v.live.questions.respond(q, text))
 		}

@@ -29,7 +29,7 @@ there gets a run again, also with existing=False, except for new_mail and new_ro
 see how much that is.
 `
 
-// triggerCommands are about what starts workflows when something happens.
+// triggerCommands returns the "triggers" commands.
 func triggerCommands() []command {
 	return []command{
 		{name: "triggers list", short: "List the triggers: what each watches, and how its latest poll went", long: triggersHelp, run: inWorkspace(listTriggers)},
@@ -59,27 +59,27 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 	}
 	if len(doc.Value) == 0 {
 		fmt.Fprintln(a.stdout, "No triggers found.")
-		return a.webhooksBelow(ctx, c, workspace)
+		return a.printWebhooksTable(ctx, c, workspace)
 	}
 	rows := [][]string{{"Name", "Watches", "Polled", "Runs", "Latest run", "State"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		t := doc.Value[name]
-		looked, latest := "-", "-"
+		polled, latest := "-", "-"
 		if t.Looked != nil && t.Looked.At > 0 {
-			looked = human.FormatTime(t.Looked.At)
+			polled = human.FormatTime(t.Looked.At)
 		}
 		if len(t.Past) > 0 {
 			latest = t.Past[len(t.Past)-1].RunID
 		}
-		rows = append(rows, []string{name, t.Watches, looked, strconv.FormatInt(t.Started, 10), latest, triggerState(t)})
+		rows = append(rows, []string{name, t.Watches, polled, strconv.FormatInt(t.Started, 10), latest, triggerState(t)})
 	}
 	if err := a.table(rows); err != nil {
 		return err
 	}
-	return a.webhooksBelow(ctx, c, workspace)
+	return a.printWebhooksTable(ctx, c, workspace)
 }
 
-// triggerState says in a few words what a trigger does now.
+// triggerState returns a short description of the current status of t.
 func triggerState(t client.Trigger) string {
 	waiting := ""
 	if t.Waiting > 0 {
@@ -114,7 +114,8 @@ func onNode(name string) string {
 	return " on " + name
 }
 
-// resolveTrigger finds a trigger by the name of its workflow, or else by its name= or that of its function.
+// resolveTrigger finds a trigger by the name of its workflow, or else by its name= or that of its
+// function.
 func (a *app) resolveTrigger(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
 	if c, workspace, err = a.workspace(ctx); err != nil {
 		return nil, "", "", err
@@ -123,7 +124,7 @@ func (a *app) resolveTrigger(ctx context.Context, word string) (c *client.Client
 	if err == nil {
 		return c, workspace, module + "/" + target, nil
 	}
-	doc, _ := c.Triggers(ctx, workspace, "") // without an answer, the first error counts
+	doc, _ := c.Triggers(ctx, workspace, "") // on failure, the first error is returned
 	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool {
 		return t.Source.Name != word && (t.Source.Kind != "function" || t.Source.What[0] != strings.TrimSuffix(word, "()"))
 	})
@@ -151,9 +152,9 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 		return a.printJSONValue(t)
 	}
 	rows := append([][]string{{"Workflow", name}, {"Watches", t.Watches}}, sourceRows(t.Source)...)
-	if look := t.Looked; look != nil && look.At > 0 {
-		rows = append(rows, []string{"Polled", human.FormatTime(look.At) + onNode(look.Node) + ", " + formatPollResult(*look)})
-		for _, note := range look.Notes {
+	if poll := t.Looked; poll != nil && poll.At > 0 {
+		rows = append(rows, []string{"Polled", human.FormatTime(poll.At) + onNode(poll.Node) + ", " + formatPollResult(*poll)})
+		for _, note := range poll.Notes {
 			rows = append(rows, []string{"Note", note})
 		}
 	}
@@ -184,7 +185,7 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	return a.printFailedRuns(ctx, c, workspace, name, t)
 }
 
-// printFailedRuns lists the latest failed runs of a trigger, which it does not start again by itself.
+// printFailedRuns lists the latest failed runs of a trigger. The trigger does not retry them.
 func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, name string, t client.Trigger) error {
 	query := client.RunQuery{Statuses: []string{"failed", "abandoned"}, Workflow: name, Search: "label:trigger=" + t.Source.Kind, Limit: 10}
 	page, err := c.Runs(ctx, workspace, query)
@@ -206,7 +207,7 @@ func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, 
 	return nil
 }
 
-// sourceRows are the settings of a trigger, in words.
+// sourceRows returns rows that describe the settings of a trigger.
 func sourceRows(s client.Source) (rows [][]string) {
 	if s.Name != "" {
 		rows = append(rows, []string{"Name", s.Name})
@@ -233,16 +234,16 @@ func sourceRows(s client.Source) (rows [][]string) {
 	if s.Batch != 0 && !s.Bare {
 		gets += ", for several files in a list"
 	}
-	whole := "at once"
+	readyWhen := "at once"
 	if s.Marker != "" {
-		whole = "when its marker " + s.Marker + " is there"
+		readyWhen = "when its marker " + s.Marker + " is there"
 	} else if s.Rest > 0 {
-		whole = "when it has not changed for " + human.FormatDuration(s.Rest)
+		readyWhen = "when it has not changed for " + human.FormatDuration(s.Rest)
 	}
 	if s.ByContent {
-		whole += ", unless its content has had a run"
+		readyWhen += ", unless its content has had a run"
 	}
-	return append(rows, []string{"Takes a file", whole}, []string{"A run gets", gets})
+	return append(rows, []string{"Takes a file", readyWhen}, []string{"A run gets", gets})
 }
 
 func formatPollResult(look client.Look) string {
@@ -255,12 +256,12 @@ func formatPollResult(look client.Look) string {
 	return "found nothing to start"
 }
 
-// printOutput shows what the function of a trigger has printed.
-func (a *app) printOutput(look client.Look) {
-	if len(look.Output) > 0 {
+// printOutput prints the output of a trigger's function.
+func (a *app) printOutput(poll client.Look) {
+	if len(poll.Output) > 0 {
 		a.note("\nOutput of the poll:")
 	}
-	for _, text := range look.Output {
+	for _, text := range poll.Output {
 		fmt.Fprintln(a.stdout, "  "+printable(text))
 	}
 }
@@ -271,47 +272,47 @@ func testTrigger(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	look, err := c.TestTrigger(ctx, workspace, name)
+	poll, err := c.TestTrigger(ctx, workspace, name)
 	if err != nil {
 		return err
 	}
 	if a.json() {
-		err = a.printJSONValue(look)
+		err = a.printJSONValue(poll)
 	} else {
-		a.printTrial(look)
+		a.printTestPoll(poll)
 	}
-	if look.Error != "" {
-		return clierr.Failed(errors.New("the poll failed" + onNode(look.Node) + ": " + look.Error))
+	if poll.Error != "" {
+		return clierr.Failed(errors.New("the poll failed" + onNode(poll.Node) + ": " + poll.Error))
 	}
 	return err
 }
 
-func (a *app) printTrial(look client.Look) {
+func (a *app) printTestPoll(poll client.Look) {
 	var lines []string
-	if look.Runs > 0 {
-		lines = append(lines, fmt.Sprintf("A poll%s would start %s now, for:", onNode(look.Node), human.Count(look.Runs, "run")))
-	} else if look.Error == "" {
-		lines = append(lines, "A poll"+onNode(look.Node)+" would start nothing now.")
+	if poll.Runs > 0 {
+		lines = append(lines, fmt.Sprintf("A poll%s would start %s now, for:", onNode(poll.Node), human.Count(poll.Runs, "run")))
+	} else if poll.Error == "" {
+		lines = append(lines, "A poll"+onNode(poll.Node)+" would start nothing now.")
 	}
-	for _, what := range look.Found {
+	for _, what := range poll.Found {
 		lines = append(lines, "  "+what)
 	}
-	if more := look.Runs - len(look.Found); more > 0 {
+	if more := poll.Runs - len(poll.Found); more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more", more))
 	}
-	if look.Waits != "" {
-		lines = append(lines, "It "+look.Waits)
+	if poll.Waits != "" {
+		lines = append(lines, "It "+poll.Waits)
 	}
-	if look.Warning != "" {
-		lines = append(lines, "Warning: "+look.Warning)
+	if poll.Warning != "" {
+		lines = append(lines, "Warning: "+poll.Warning)
 	}
-	for _, note := range look.Notes {
+	for _, note := range poll.Notes {
 		lines = append(lines, "Note: "+note)
 	}
 	for _, text := range lines {
 		fmt.Fprintln(a.stdout, printable(text))
 	}
-	a.printOutput(look)
+	a.printOutput(poll)
 }
 
 // changeTriggers returns a command that applies one change to each trigger in its arguments.
@@ -344,9 +345,10 @@ func readTriggers(ctx context.Context, _ *completer, from *client.Client, worksp
 	return readNamed(doc, err, func(t client.Trigger) string { return t.Watches })
 }
 
-// pausedTriggers says which triggers start nothing because they began paused, "" if there are none.
+// pausedTriggers returns a hint on resuming the triggers that were created paused, or "" if there
+// are none.
 func pausedTriggers(ctx context.Context, c *client.Client, workspace, program string) string {
-	doc, _ := c.Triggers(ctx, workspace, "") // without an answer, there is nothing to say
+	doc, _ := c.Triggers(ctx, workspace, "") // on failure, omit the hint
 	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool { return !t.Paused })
 	names := slices.Sorted(maps.Keys(doc.Value))
 	if len(names) == 0 {

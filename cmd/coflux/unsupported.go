@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 )
 
-// Nodes and workers guard their processes by means of Linux. On other systems coflux is the client of a mesh.
+// Nodes and workers supervise their processes with Linux-specific features. On other systems,
+// coflux is only a client.
 
 const (
 	unsupportedHelp = "This command needs Linux. On this system coflux talks to nodes that run elsewhere: --host names one."
@@ -20,7 +21,7 @@ const (
 	benchHelp       = unsupportedHelp
 )
 
-// readLine is nil: questions are shown here with the command that answers them.
+// readLine is nil: on these systems, questions are printed with the command that answers them.
 var readLine func() (string, error)
 
 func supervisorMain() bool { return false }

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// fileSchema is what is read of a schema to tell where it takes files.
+// fileSchema is the subset of a JSON schema needed to find where it accepts files.
 type fileSchema struct {
 	Title string       `json:"title"`
 	AnyOf []fileSchema `json:"anyOf"`
@@ -29,22 +29,23 @@ func (s fileSchema) takesList() bool {
 }
 
 func parseFileSchema(p client.Parameter) (s fileSchema) {
-	_ = json.Unmarshal(p.Schema, &s) // without a schema it takes no files
+	_ = json.Unmarshal(p.Schema, &s) // a parameter without a schema accepts no files
 	return s
 }
 
-// uploader sends the files that are named on a command line.
+// uploader uploads the files named on the command line.
 type uploader struct {
 	c         *client.Client
 	workspace string
 }
 
-// arguments uploads what is given for parameters that take files, and returns the arguments with the uploads in place of the paths. If the last
-// parameter takes a list of files, it gets all arguments from its place on.
+// arguments uploads the files passed to file parameters, and returns the arguments with each path
+// replaced by its upload. If the last parameter accepts a list of files, it receives all remaining
+// arguments.
 func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, args, named []string) (_, _ []string, err error) {
 	args, named = slices.Clone(args), slices.Clone(named)
 	if last := len(parameters) - 1; last >= 0 && len(args) > len(parameters) && parseFileSchema(parameters[last]).takesList() {
-		list, _ := json.Marshal(args[last:]) // texts can always be written
+		list, _ := json.Marshal(args[last:]) // marshaling strings cannot fail
 		args = append(args[:last], string(list))
 	}
 	for i, p := range parameters {
@@ -77,7 +78,7 @@ func (u uploader) argument(ctx context.Context, p client.Parameter, typed string
 		case s.takesList() && json.Unmarshal([]byte(typed), &list) == nil && list != nil:
 			paths, one = list, false
 		case typed == "None" || json.Valid([]byte(typed)):
-			return typed, nil // nothing, or what was uploaded before
+			return typed, nil // no file, or an earlier upload
 		}
 	}
 	files := make([]client.File, len(paths))

@@ -29,8 +29,9 @@ values in a pipe or a file, are printed as JSON. What JSON does not have is prin
                            Small ones of Python's own library and dataclasses also have "text": what Python prints
 `
 
-// inPython says how Python gets the result of a run, if JSON does not have all of it: a table, an object, bytes; "" otherwise.
-func inPython(r *client.Result, host, run string) string {
+// pythonResultHint returns a hint on fetching a run's result in Python if JSON cannot fully
+// represent it (a DataFrame, an object, bytes). Otherwise it returns "".
+func pythonResultHint(r *client.Result, host, run string) string {
 	for r.Result != nil {
 		r = r.Result
 	}
@@ -41,5 +42,5 @@ func inPython(r *client.Result, host, run string) string {
 	return fmt.Sprintf("JSON does not have all of this value; in Python: coflux.Client(%s).run(%s).result()", quoted(host), quoted(run))
 }
 
-// quoted is a text as JSON.
+// quoted returns text as a JSON string.
 func quoted(text string) string { return render.Quoted(text) }

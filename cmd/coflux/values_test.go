@@ -88,10 +88,10 @@ func TestValuesThatJSONLacksAreReadInPython(t *testing.T) {
 	t.Parallel()
 	table := &client.Result{Value: &client.Value{References: []client.Reference{{Type: "fragment"}}}}
 	want := `JSON does not have all of this value; in Python: coflux.Client("localhost:7777").run("R1").result()`
-	if got := inPython(&client.Result{Result: table}, "localhost:7777", "R1"); got != want {
+	if got := pythonResultHint(&client.Result{Result: table}, "localhost:7777", "R1"); got != want {
 		t.Errorf("%q, not %q", got, want)
 	}
-	if got := inPython(&client.Result{Value: &client.Value{}}, "localhost:7777", "R1"); got != "" {
+	if got := pythonResultHint(&client.Result{Value: &client.Value{}}, "localhost:7777", "R1"); got != "" {
 		t.Errorf("plain JSON: %q", got)
 	}
 }

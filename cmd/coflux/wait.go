@@ -13,21 +13,23 @@ import (
 )
 
 const (
-	// firstPoll and awaitPoll are how long a wait without a terminal asks the node before it looks at what the run prints and asks.
+	// firstPoll and awaitPoll are the initial and maximum long-poll durations of a wait without a
+	// terminal. The run's output and questions are checked between polls.
 	firstPoll    = time.Second
 	awaitPoll    = 10 * time.Second
 	redrawPeriod = 100 * time.Millisecond
 )
 
-// runView shows a run while it is watched.
+// runView displays a run that is being watched.
 type runView interface {
 	update(doc *client.Run, changed []string) // after each change; nil = everything
 	tick(doc *client.Run, now time.Time)      // every redrawPeriod
 	finish(doc *client.Run, now time.Time)
 }
 
-// waitRun waits for a run as submit does: with a live tree on a terminal, elsewhere silently but for what people have to know and what the
-// run prints. Its output is left out if it is nil. The run's failure is told on stderr and returned as errQuiet.
+// waitRun waits for a run as submit does. On a terminal it shows a live tree; otherwise it prints
+// only essential messages and the run's output. If output is nil, the run's output is omitted. If
+// the run fails, waitRun reports that on stderr and returns errQuiet.
 func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run string, output *output) error {
 	if a.stdoutTTY && !a.json() {
 		return a.waitTree(ctx, c, workspace, run, output)
@@ -52,7 +54,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run stri
 	return errQuiet
 }
 
-// printOutcome waits for a run and prints its result alone.
+// printOutcome waits for a run and prints only its result.
 func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run string) error {
 	result, err := a.awaitRoot(ctx, c, workspace, run, newOutput(c, workspace, run))
 	switch {
@@ -72,18 +74,18 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 	if err != nil {
 		return err
 	}
-	if how := inPython(result, a.opts.host, run); how != "" {
+	if how := pythonResultHint(result, a.opts.host, run); how != "" {
 		a.say("%s", how)
 	}
 	_, err = fmt.Fprintln(a.stdout, text)
 	return err
 }
 
-// awaitRoot waits for the final outcome of the run's root. On stderr it says what the run prints and asks, and why steps wait that no node can
-// take, each reason once.
+// awaitRoot waits for the final outcome of the run's root step. On stderr it prints the run's
+// output, its questions and, once each, the reasons why no node can run a queued step.
 func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run string, output *output) (*client.Result, error) {
-	learn(ctx, c)
-	told, questions := map[string]bool{}, a.newQuestions(c)
+	discoverNodes(ctx, c)
+	reported, questions := map[string]bool{}, a.newQuestions(c)
 	waited := time.Duration(0)
 	for poll := firstPoll; ; poll = min(2*poll, awaitPoll) {
 		got, err := c.AwaitRun(ctx, workspace, run, poll)
@@ -102,13 +104,13 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 			a.say("%s", questions.text(q))
 		}
 		for _, reason := range got.Reasons {
-			if waited >= runview.StuckAfter && !told[reason] {
-				told[reason] = true
+			if waited >= runview.StuckAfter && !reported[reason] {
+				reported[reason] = true
 				a.say("queued: %s", reason)
 			}
 		}
-		if c.Stale && !(err == nil && got.Done) && !told[client.CodeNoQuorum] {
-			told[client.CodeNoQuorum] = true
+		if c.Stale && !(err == nil && got.Done) && !reported[client.CodeNoQuorum] {
+			reported[client.CodeNoQuorum] = true
 			a.say("waiting until the mesh has a majority again, because nothing ends before: 'coflux nodes' says who is missing")
 		}
 		switch {
@@ -126,7 +128,8 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 	}
 }
 
-// detached says that a run goes on, if the wait for it has ended because of a signal or because no node answers.
+// detached returns an error explaining that the run continues, if the wait ended because of a
+// signal or because no node responds. Otherwise it returns err.
 func detached(ctx context.Context, run string, err error) error {
 	if ctx.Err() == nil {
 		if refused := (*client.Error)(nil); errors.As(err, &refused) {
@@ -139,7 +142,7 @@ func detached(ctx context.Context, run string, err error) error {
 
 // waitTree shows the live tree until every step's latest attempt has a result.
 func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run string, output *output) error {
-	learn(ctx, c)
+	discoverNodes(ctx, c)
 	live, stop := a.follow(ctx, c, workspace, run, output)
 	defer stop()
 	doc, err := a.watch(ctx, c, workspace, run, a.newTreeView(run, live), allDone)
@@ -154,10 +157,11 @@ func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run str
 }
 
 func (a *app) newTreeView(run string, live *liveRun) *treeView {
-	return &treeView{run: run, live: live, screen: a.newScreen(), readLine: a.readLine, later: map[string]bool{}}
+	return &treeView{run: run, live: live, screen: a.newScreen(), readLine: a.readLine, skipped: map[string]bool{}}
 }
 
-// concludeTree prints the root's result or failure under a tree. Steps whose failures the workflow has caught do not count.
+// concludeTree prints the root step's result or failure below the tree. Failures that the workflow
+// caught are ignored.
 func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, doc *client.Run) error {
 	root := rootResult(doc, run)
 	if root == nil || root.Successor != nil {
@@ -172,14 +176,14 @@ func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, do
 	}
 	if text, err := a.formatResult(ctx, c, root); err == nil && text != "null" {
 		fmt.Fprintf(a.stdout, "Result: %s\n", printable(text))
-		if how := inPython(root, a.opts.host, run); how != "" {
+		if how := pythonResultHint(root, a.opts.host, run); how != "" {
 			a.say("%s", how)
 		}
 	}
 	return nil
 }
 
-// rootResult is the result of the latest attempt of a run's root, or nil.
+// rootResult returns the result of the latest attempt of a run's root step, or nil.
 func rootResult(doc *client.Run, run string) *client.Result {
 	s := doc.Steps[run+":1"]
 	if s == nil {
@@ -192,7 +196,7 @@ func rootResult(doc *client.Run, run string) *client.Result {
 	return e.Result
 }
 
-// allDone says whether every step's latest attempt has its outcome.
+// allDone reports whether the latest attempt of every step has finished.
 func allDone(doc *client.Run) bool {
 	for _, s := range doc.Steps {
 		if _, e := s.Latest(); e == nil || e.Result == nil || e.Result.Open() {
@@ -202,8 +206,9 @@ func allDone(doc *client.Run) bool {
 	return len(doc.Steps) > 0
 }
 
-// writes tells whether steps of a run still write streams. They may do so after their results.
-func writes(doc *client.Run) bool {
+// hasOpenStreams reports whether any step is still writing a stream. A step may do so after it has
+// a result.
+func hasOpenStreams(doc *client.Run) bool {
 	for _, s := range doc.Steps {
 		for _, stream := range s.Streams {
 			if stream.State == "open" || stream.State == "paused" {
@@ -214,7 +219,7 @@ func writes(doc *client.Run) bool {
 	return false
 }
 
-// watch keeps a view up to date until the run is as far as done says, and returns the document as it was then.
+// watch keeps view up to date until done returns true, and returns the run document at that point.
 func (a *app) watch(ctx context.Context, c *client.Client, workspace, run string, view runView, done func(*client.Run) bool) (*client.Run, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	events := make(chan client.RunEvent, 64)
@@ -269,7 +274,8 @@ func (a *app) watch(ctx context.Context, c *client.Client, workspace, run string
 	}
 }
 
-// printFailure tells why a run failed, as Python would. On a terminal, the calls inside libraries are folded; 'coflux logs' has all of them.
+// printFailure prints why a run failed, as Python would. On a terminal, library frames are folded;
+// 'coflux logs' shows all of them.
 func (a *app) printFailure(r *client.Result) {
 	text := formatFailure(r)
 	if a.stderrTTY && r.Type == client.ResultError {

@@ -9,14 +9,16 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 )
 
-// views are the commands that show something of the mesh. What a run printed or returned is not broken, so that it can be copied.
+// views are the commands that show something of the mesh. What a run printed or returned is not
+// broken, so that it can be copied.
 var views = []string{
 	"", "runs", "runs --status failed", "runs inspect Rgood", "runs inspect Rwait", "workflows", "workflows inspect my_workflow", "queue --no-watch", "inputs", "manifests",
 	"schedules", "schedules inspect nightly", "nodes", "sessions", "deployments", "workspaces", "concurrency", "secrets", "tokens", "issuers", "alerts", "audit", "history",
 	"contexts", "why Rgood",
 }
 
-// On a terminal, no line is wider than it: of the views, of all help texts, and of what is said of mistakes.
+// On a terminal, no line is wider than it: of the views, of all help texts, and of what is said of
+// mistakes.
 func TestNothingIsTooWide(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

@@ -38,10 +38,10 @@ The modules can also be named in the configuration file, or in COFLUX_WORKER_MOD
   concurrency = 8
 `
 
-// workerOptions run an agent-only process.
+// workerOptions implements "worker", which runs an agent-only process.
 type workerOptions struct {
 	moduleOptions
-	user         bool // as agent.run: --reload is the name of --watch, and it registers
+	user         bool // run as agent.run: --reload replaces --watch; always registers
 	dev, watch   bool
 	register     bool
 	concurrency  int
@@ -89,12 +89,12 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	// Here, so that whatever is wrong with the host, the project or the workspace is said before anything is started.
+	// Report problems with the host, project or workspace before starting anything.
 	if cfg.Client, _, err = a.ensureWorkspace(ctx); err != nil {
 		return err
 	}
-	cfg.Workspace = a.opts.workspace // it may be that of the login
-	cfg.Client.Mesh = nil            // what runs belongs to a session with one node
+	cfg.Workspace = a.opts.workspace // may come from the login
+	cfg.Client.Mesh = nil            // executions belong to a session with a single node
 	level := hclog.LevelFromString(o.logLevel)
 	logger := hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: level, Output: a.stderr})
 	w, err := worker.New(cfg, logger)
@@ -118,12 +118,13 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 			}
 		}
 	} else if ctx.Err() != nil {
-		err = nil // stopped while it was starting
+		err = nil // stopped during startup
 	}
 	return errors.Join(err, w.Stop(context.WithoutCancel(ctx)))
 }
 
-// config gathers what flags, variables and the configuration file say.
+// config builds the worker's configuration from flags, environment variables and the configuration
+// file.
 func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	cfg := worker.Config{DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.user,
@@ -134,11 +135,11 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 		}
 	}
 	var err error
-	if cfg.Repos = first(args, a.listenv("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules); len(cfg.Repos) == 0 {
+	if cfg.Repos = firstNonEmpty(args, a.getenvList("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules); len(cfg.Repos) == 0 {
 		return cfg, clierr.WithHint(errors.New("no modules: name those whose tasks and workflows this worker runs"),
 			"for example: coflux worker example1.repo")
 	}
-	cfg.Adapter = first(o.adapter, a.listenv("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter)
+	cfg.Adapter = firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter)
 	if cfg.Concurrency, err = o.slots(a); err != nil {
 		return cfg, err
 	}
@@ -148,9 +149,9 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 			return cfg, fmt.Errorf("COFLUX_BLOBS_THRESHOLD is %q: it must be a number of bytes", text)
 		}
 	}
-	// Tags of the command line are added to those of the environment or the configuration file.
-	cfg.Provides = append(first(a.listenv("COFLUX_WORKER_PROVIDES"), a.file.Worker.Provides), o.provides...)
-	cfg.Accepts = append(first(a.listenv("COFLUX_WORKER_ACCEPTS"), a.file.Worker.Accepts), o.accepts...)
+	// Tags from the command line are added to those from the environment or the configuration file.
+	cfg.Provides = append(firstNonEmpty(a.getenvList("COFLUX_WORKER_PROVIDES"), a.file.Worker.Provides), o.provides...)
+	cfg.Accepts = append(firstNonEmpty(a.getenvList("COFLUX_WORKER_ACCEPTS"), a.file.Worker.Accepts), o.accepts...)
 	if cfg.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -169,7 +170,8 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	return cfg, cfg.Validate()
 }
 
-// slots is the first concurrency that is given and not 0.
+// slots returns the first nonzero concurrency among the flag, the environment, the configuration
+// file and the default.
 func (o *workerOptions) slots(a *app) (int, error) {
 	if text := a.getenv("COFLUX_WORKER_CONCURRENCY"); text != "" && o.concurrency == 0 {
 		n, err := strconv.Atoi(text)

@@ -34,26 +34,26 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 	rows := [][]string{{"Workflow", "Last run", "Started", "Usually", "Next run", "Description"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		w := doc.Value[name]
-		last, started, usually := "-", "-", "-"
+		last, started, median := "-", "-", "-"
 		if len(w.Runs) > 0 {
 			last, started = w.Runs[0].Status, human.FormatTime(w.Runs[0].CreatedAt)
 		}
 		if w.MedianMs != nil {
-			usually = human.FormatElapsed(time.Duration(*w.MedianMs) * time.Millisecond)
+			median = human.FormatElapsed(time.Duration(*w.MedianMs) * time.Millisecond)
 		}
-		rows = append(rows, []string{name, last, started, usually, nextRun(schedulesFor(schedules.Value, w.Module, w.Target)), w.Description})
+		rows = append(rows, []string{name, last, started, median, nextRun(schedulesFor(schedules.Value, w.Module, w.Target)), w.Description})
 	}
 	return a.table(rows)
 }
 
-// schedulesFor are those that start a workflow, by name.
+// schedulesFor returns the schedules that start the given workflow, keyed by name.
 func schedulesFor(all map[string]client.Schedule, module, target string) map[string]client.Schedule {
 	own := maps.Clone(all)
 	maps.DeleteFunc(own, func(_ string, s client.Schedule) bool { return s.Module != module || s.Target != target })
 	return own
 }
 
-// nextRun is the next time at which one of the schedules is due.
+// nextRun formats the earliest time at which one of the schedules is due.
 func nextRun(schedules map[string]client.Schedule) string {
 	next, text := int64(0), "-"
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
@@ -115,7 +115,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 		return nil
 	}
 	rows := runRows(runs.Value.Runs)
-	for i, row := range rows { // they are all of this workflow
+	for i, row := range rows { // drop the redundant workflow column
 		rows[i] = slices.Delete(row, 1, 2)
 	}
 	if err := a.section("Latest runs", rows[1:], rows[0]...); err != nil {
@@ -125,7 +125,8 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	return nil
 }
 
-// section prints a part of what is known of a thing, if there is something: a table, or facts if there is no head.
+// section prints rows under a title: as a table, or as name-value pairs if head is empty. It prints
+// nothing if there are no rows.
 func (a *app) section(title string, rows [][]string, head ...string) error {
 	if len(rows) == 0 {
 		return nil
@@ -137,7 +138,7 @@ func (a *app) section(title string, rows [][]string, head ...string) error {
 	return a.table(append([][]string{head}, rows...))
 }
 
-// parameterRows say what each argument may be, and what it is if it is not given.
+// parameterRows returns rows with the type and default of each parameter.
 func parameterRows(parameters []client.Parameter) (rows [][]string) {
 	for _, p := range parameters {
 		text := cmp.Or(typeAnnotation(p), "any value")
@@ -152,7 +153,7 @@ func parameterRows(parameters []client.Parameter) (rows [][]string) {
 	return rows
 }
 
-// exampleArguments stand for the arguments that have to be given.
+// exampleArguments returns placeholders for the required arguments.
 func exampleArguments(parameters []client.Parameter) string {
 	var b strings.Builder
 	for _, p := range parameters {

@@ -70,7 +70,8 @@ func workspaceList(ctx context.Context, c *client.Client) ([]byte, [][]string, e
 	return b, rows, err
 }
 
-// formatWorkspacePause says who has paused a workspace, and when, as far as that is known; "" if nobody has.
+// formatWorkspacePause says who has paused a workspace, and when, as far as that is known; "" if
+// nobody has.
 func formatWorkspacePause(w client.Workspace) string {
 	if w.State != "paused" {
 		return ""
@@ -89,7 +90,7 @@ func formatPausedBy(by string, at int64) string {
 	return text
 }
 
-// baseWorkspace finds the id of the workspace to inherit from.
+// baseWorkspace returns the ID of the named workspace to inherit from.
 func baseWorkspace(ctx context.Context, c *client.Client, name string) (string, error) {
 	id, _, err := findWorkspace(ctx, c, name)
 	if err == nil && id == "" {
@@ -98,12 +99,12 @@ func baseWorkspace(ctx context.Context, c *client.Client, name string) (string, 
 	return id, err
 }
 
-// changedWorkspace says what was done.
-func (a *app) changedWorkspace(did, id, name string) error {
-	return a.report(map[string]string{"id": id}, "%s workspace '%s'.\n", did, printable(name))
+// printWorkspaceChange prints the confirmation of a change to a workspace.
+func (a *app) printWorkspaceChange(doneText, id, name string) error {
+	return a.report(map[string]string{"id": id}, "%s workspace '%s'.\n", doneText, printable(name))
 }
 
-// workspacesCreateOptions create a workspace.
+// workspacesCreateOptions implements "workspaces create".
 type workspacesCreateOptions struct{ base string }
 
 func (o *workspacesCreateOptions) AddFlags(f *pflag.FlagSet) {
@@ -123,10 +124,10 @@ func (o *workspacesCreateOptions) run(ctx context.Context, a *app, c *client.Cli
 	if err != nil {
 		return err
 	}
-	return a.changedWorkspace("Created", id, args[0])
+	return a.printWorkspaceChange("Created", id, args[0])
 }
 
-// workspacesUpdateOptions change the workspace that the settings name.
+// workspacesUpdateOptions implements "workspaces update", which changes the current workspace.
 type workspacesUpdateOptions struct {
 	name, base string
 	noBase     bool
@@ -173,7 +174,7 @@ func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) e
 	if o.name != "" {
 		name = o.name
 	}
-	return a.changedWorkspace("Updated", id, name)
+	return a.printWorkspaceChange("Updated", id, name)
 }
 
 // changeWorkspace returns a command that applies one change to the configured workspace.
@@ -184,6 +185,6 @@ func changeWorkspace(did string, change func(*client.Client, context.Context, st
 		if err := change(c, ctx, id); err != nil {
 			return err
 		}
-		return a.changedWorkspace(did, id, a.opts.workspace)
+		return a.printWorkspaceChange(did, id, a.opts.workspace)
 	})
 }

@@ -21,17 +21,17 @@ func TestTypicalAppends(t *testing.T) {
 	} {
 		var a appendTimes
 		for range 20 {
-			a.note(2 * ms)
+			a.record(2 * ms)
 		}
 		for _, took := range tt.took {
-			a.note(took)
+			a.record(took)
 		}
 		if got, _ := a.typical(); got != tt.want {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
 	}
 	var fresh appendTimes
-	fresh.note(3 * time.Second)
+	fresh.record(3 * time.Second)
 	if got, count := fresh.typical(); got != 0 || count != 1 {
 		t.Errorf("after one append: %v, %d", got, count)
 	}

@@ -19,14 +19,14 @@ func boltOptions(file string) raftboltdb.Options {
 		Path: file,
 		BoltOptions: &bbolt.Options{
 			Timeout:        time.Second,
-			NoFreelistSync: true, // the free list is found again at open instead of being written at each commit
+			NoFreelistSync: true, // rebuild the free list on open instead of writing it on each commit
 			FreelistType:   bbolt.FreelistMapType,
 		},
 		MsgpackUseNewTimeFormat: true,
 	}
 }
 
-// Create makes an empty log. It appears under its name only when it is complete.
+// Create atomically creates an empty log: the file appears under its name only when it is complete.
 func Create(file string) error {
 	unfinished := filepath.Join(filepath.Dir(file), strings.Replace(unfinished, "*", "log", 1))
 	store, err := raftboltdb.New(boltOptions(unfinished))
@@ -53,7 +53,7 @@ func Open(file string, halt func(error)) (*Store, error) {
 	return s, nil
 }
 
-// OpenReadOnly opens the log of a stopped node to look at it.
+// OpenReadOnly opens the log of a stopped node for inspection.
 func OpenReadOnly(file string) (*Store, error) {
 	if err := checkBolt(file); err != nil {
 		return nil, err
@@ -68,8 +68,8 @@ func OpenReadOnly(file string) (*Store, error) {
 	return s, nil
 }
 
-// openBolt opens the file. What bbolt answers to a damaged file, panics and faults in its mapped memory included, becomes
-// a DamageError.
+// openBolt opens the file. It converts bbolt's reactions to a damaged file, including panics and
+// faults in its mapped memory, into a DamageError.
 func openBolt(file string) (store *raftboltdb.BoltStore, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -11,10 +11,11 @@ import (
 	"syscall"
 )
 
-// checkBolt walks the pages of a bbolt file before bbolt does. bbolt checks its tree at open on a goroutine of its own,
-// where a damaged page ends the process with a stack trace, and it reads a page whose count of entries was damaged as if
-// the rest had never been there. Pages carry no checksum, but they are written without gaps: header, elements, then key
-// and value of each element in order, so a damaged count, position or size does not add up.
+// checkBolt walks the pages of a bbolt file before bbolt does. bbolt checks its tree at open on a
+// goroutine of its own, where a damaged page ends the process with a stack trace, and it reads a
+// page whose count of entries was damaged as if the rest had never been there. Pages carry no
+// checksum, but they are written without gaps: header, elements, then key and value of each element
+// in order, so a damaged count, position or size does not add up.
 //
 //	page     id u64 | flags u16 | count u16 | overflow u32
 //	branch   pos u32 | ksize u32 | page u64                    per element; pos counts from the element
@@ -23,7 +24,8 @@ import (
 //	meta     magic u32 | version u32 | page size u32 | flags u32 | root u64 | sequence u64 | freelist u64 | end u64 |
 //	         transaction u64 | fnv64a of what stands before u64
 //
-// Both metas must be right: bbolt goes back to the older one, and so loses the last commit, where the newer is damaged.
+// Both metas must be right: bbolt goes back to the older one, and so loses the last commit, where
+// the newer is damaged.
 func checkBolt(file string) error {
 	raw, err := mapFile(file)
 	if err != nil {
@@ -41,7 +43,7 @@ func checkBolt(file string) error {
 	return nil
 }
 
-// mapFile maps a file to read it.
+// mapFile memory-maps a file read-only.
 func mapFile(file string) ([]byte, error) {
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -76,14 +78,14 @@ const (
 
 type boltCheck struct {
 	raw  []byte
-	size uint64 // of a page
+	size uint64 // page size
 	end  uint64 // the first page that was never used
 	seen map[uint64]bool
 }
 
 var little = binary.LittleEndian
 
-// metas verifies both and returns the root of the newer one.
+// metas verifies both meta pages and returns the root of the newer one.
 func (c *boltCheck) metas() (root uint64, err error) {
 	if len(c.raw) < boltHeader+64 {
 		return 0, errors.New("the file ends in its first page")
@@ -110,7 +112,7 @@ func (c *boltCheck) metas() (root uint64, err error) {
 	return root, nil
 }
 
-// page verifies a page and all below it. Keys lie in [low, high).
+// page verifies a page and its descendants. Keys must be in [low, high).
 func (c *boltCheck) page(id uint64, low, high []byte) error {
 	if id < 2 || id >= c.end || c.seen[id] {
 		return fmt.Errorf("page %d is out of bounds or used twice", id)
@@ -158,10 +160,10 @@ func (c *boltCheck) content(p []byte, low, high []byte) error {
 			return fmt.Errorf("key %d is out of order", i)
 		}
 	}
-	return c.below(p, flags, keys, values, high)
+	return c.children(p, flags, keys, values, high)
 }
 
-func (c *boltCheck) below(p []byte, flags uint16, keys, values [][]byte, high []byte) error {
+func (c *boltCheck) children(p []byte, flags uint16, keys, values [][]byte, high []byte) error {
 	for i := range keys {
 		e := p[boltHeader+i*boltElement:]
 		var err error

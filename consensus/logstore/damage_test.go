@@ -35,7 +35,8 @@ func written(t testing.TB, k int) (file string) {
 	return file
 }
 
-// readWhole reads a log of written(k). It returns the damage that was found, and fails if anything else is wrong.
+// readWhole reads a log of written(k). It returns the damage that was found, and fails if anything
+// else is wrong.
 func readWhole(t *testing.T, file string, k int) *DamageError {
 	t.Helper()
 	err := readAll(t, file, k)

@@ -2,8 +2,9 @@ package logstore
 
 import "fmt"
 
-// DamageError names a file whose content is not what was written into it. The process stops using the data directory. It
-// may go on only after Quarantine; where that is refused it should exit with its own status.
+// DamageError reports a file whose content differs from what was written to it. The process stops
+// using the data directory. It may continue only after Quarantine; if that is refused, it should
+// exit with a dedicated status.
 type DamageError struct {
 	File   string // the damaged file
 	Reason string // what is wrong with it
@@ -20,7 +21,8 @@ func (e *DamageError) Error() string {
 
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// HaltError is why a node stopped itself: what failed and where. Nothing was skipped; a restart goes on at the same entry.
+// HaltError reports why a node stopped itself: what failed and where. Nothing was skipped; a
+// restart resumes at the same entry.
 type HaltError struct {
 	What string
 	Err  error

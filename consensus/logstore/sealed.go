@@ -41,18 +41,19 @@ func WriteSealed(path string, v any) error {
 	return nil
 }
 
-// unfinished is the name of a file while it is written.
+// unfinished is the name pattern of temporary files that are still being written.
 const unfinished = ".new-*"
 
-// RemoveUnfinished removes the files that killed processes have left half written in a directory.
+// RemoveUnfinished removes the partially written files that killed processes have left in dir.
 func RemoveUnfinished(dir string) {
-	left, _ := filepath.Glob(filepath.Join(dir, unfinished)) // the pattern is good
+	left, _ := filepath.Glob(filepath.Join(dir, unfinished)) // the pattern is valid
 	for _, file := range left {
 		os.Remove(file)
 	}
 }
 
-// ReadSealed reads a sealed file into v. A missing file is fs.ErrNotExist, a damaged one a DamageError.
+// ReadSealed reads a sealed file into v. It returns fs.ErrNotExist if the file is missing, and a
+// DamageError if it is damaged.
 func ReadSealed(path string, v any) error {
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -68,7 +69,7 @@ func ReadSealed(path string, v any) error {
 	return nil
 }
 
-// SyncDir makes changes of names in a directory durable.
+// SyncDir makes changes to a directory's entries durable.
 func SyncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {

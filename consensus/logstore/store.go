@@ -1,5 +1,5 @@
-// Package logstore keeps on disk what a node must neither lose nor misread: Raft's log and stable values, and small files with a
-// checksum. It names damage instead of believing it.
+// Package logstore stores the data that a node must neither lose nor misread: Raft's log and stable
+// values, and small checksummed files. It detects and reports damage instead of returning bad data.
 package logstore
 
 import (
@@ -17,20 +17,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Backend is what a Store writes to: a bbolt file, or memory in tests.
+// Backend is the storage underlying a Store: a bbolt file, or memory in tests.
 type Backend interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// Store is what Raft keeps its log and its few stable values in. It notices damage. bbolt returns flipped bits as good entries, so
-// every entry carries
+// Store is what Raft keeps its log and its few stable values in. It notices damage. bbolt returns
+// flipped bits as good entries, so every entry carries
 //
 //	Extensions = 0x01 | crc32c(index, term, type, data), big endian
 //
-// written where an entry is first stored and verified wherever it is stored again (a follower thus checks the leader's
-// bytes) or read; and every stable value is followed by its crc32c. It also decides what a failed operation means:
-// a full disk refuses the write, and anything else stops the node, because the content of the disk is unknown after a failed fsync.
+// written where an entry is first stored and verified wherever it is stored again (a follower thus
+// checks the leader's bytes) or read; and every stable value is followed by its crc32c. It also
+// decides what a failed operation means: a full disk refuses the write, and anything else stops the
+// node, because the content of the disk is unknown after a failed fsync.
 type Store struct {
 	under   Backend
 	file    string // named in errors
@@ -38,24 +39,27 @@ type Store struct {
 	halt    func(error)
 	damaged atomic.Pointer[DamageError]
 	running atomic.Bool   // false while opening: errors are returned, nothing is halted
-	stopped chan struct{} // ends the wait for space
+	stopped chan struct{} // closed to end waits for disk space
 	appends appendTimes
 }
 
 var _ Backend = (*Store)(nil)
 
-// On returns a Store that writes to a backend. halt is called when the node must not go on; see Run.
+// On returns a Store that writes to a backend. halt is called when the node must not continue; see
+// Run.
 func On(under Backend, halt func(error)) *Store {
 	return &Store{under: under, file: "the log in memory", close: func() error { return nil }, halt: halt, stopped: make(chan struct{})}
 }
 
-// File is where the log is.
+// File returns the path of the log.
 func (s *Store) File() string { return s.file }
 
-// Damage is the first damage that was found, or nil. Raft passes errors of its store on as text.
+// Damage returns the first damage that was detected, or nil. Raft flattens the errors of its store
+// into strings.
 func (s *Store) Damage() *DamageError { return s.damaged.Load() }
 
-// Size returns the index of the first entry and the bytes on the disk. Unlike the other methods it never ends the calling goroutine.
+// Size returns the index of the first entry and the size on disk in bytes. Unlike the other
+// methods, it never terminates the calling goroutine.
 func (s *Store) Size() (firstIndex uint64, bytes int64) {
 	s.recovered(func() (err error) { firstIndex, err = s.under.FirstIndex(); return err })
 	if info, err := os.Stat(s.file); err == nil {
@@ -64,14 +68,15 @@ func (s *Store) Size() (firstIndex uint64, bytes int64) {
 	return firstIndex, bytes
 }
 
-// Run begins the time in which Raft uses the store. From now on, damage and failed writes call halt and end the calling goroutine,
-// because Raft would answer them with a panic on a goroutine of its own.
+// Run marks the store as in use by Raft. From then on, damage and failed writes call halt and
+// terminate the calling goroutine, because Raft would react to them by panicking on one of its own
+// goroutines.
 func (s *Store) Run() { s.running.Store(true) }
 
-// Stop ends writes that wait for space. It is called once, before Raft ends.
+// Stop aborts writes that are waiting for disk space. It is called once, before Raft shuts down.
 func (s *Store) Stop() { close(s.stopped) }
 
-// Close closes the log. Raft must have ended.
+// Close closes the log. Raft must have shut down.
 func (s *Store) Close() error {
 	s.running.Store(false)
 	return s.close()
@@ -132,7 +137,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("entry %d arrived damaged: it does not fit the checksum its leader gave it", l.Index)
 		}
 	}
-	defer func(began time.Time) { s.appends.note(time.Since(began)) }(time.Now())
+	defer func(began time.Time) { s.appends.record(time.Since(began)) }(time.Now())
 	return s.guard("store entries", func() error { return s.under.StoreLogs(logs) })
 }
 
@@ -141,7 +146,7 @@ func (s *Store) DeleteRange(from, to uint64) error {
 }
 
 func (s *Store) Set(key, val []byte) error {
-	return s.stubborn("store "+string(key), func() error {
+	return s.retryWhileFull("store "+string(key), func() error {
 		return s.under.Set(key, binary.BigEndian.AppendUint32(append([]byte(nil), val...), crc32.Checksum(val, castagnoli)))
 	})
 }
@@ -150,7 +155,7 @@ func (s *Store) Get(key []byte) (val []byte, err error) {
 	err = s.guard("read "+string(key), func() error {
 		raw, err := s.under.Get(key)
 		if err != nil {
-			return err // Raft knows a missing value by the very text of the error
+			return err // Raft detects a missing value by the exact error string
 		}
 		n := len(raw) - 4
 		if n < 0 || binary.BigEndian.Uint32(raw[n:]) != crc32.Checksum(raw[:n], castagnoli) {
@@ -181,8 +186,9 @@ func (s *Store) damage(reason string, err error) error {
 	return &DamageError{File: s.file, Reason: reason, Err: err}
 }
 
-// guard runs one operation. A fault in bbolt's mapped memory (a truncated file) and its panics become a DamageError.
-// Damage and failed writes end the calling goroutine after Run.
+// guard runs one operation. It converts bbolt's panics, and faults in its mapped memory (a
+// truncated file), into a DamageError. After Run, damage and failed writes terminate the calling
+// goroutine.
 func (s *Store) guard(what string, op func() error) error {
 	err := s.recovered(op)
 	switch {
@@ -214,9 +220,9 @@ func (s *Store) recovered(op func() error) (err error) {
 	return op()
 }
 
-// stubborn waits for space: Raft panics when it can not record its term or its vote, and a node that can not record its
-// vote must stay silent.
-func (s *Store) stubborn(what string, op func() error) error {
+// retryWhileFull retries op until there is disk space. Raft panics if it cannot record its term or
+// vote, and a node that cannot record its vote must stay silent.
+func (s *Store) retryWhileFull(what string, op func() error) error {
 	for {
 		err := s.guard(what, op)
 		if err == nil || !outOfSpace(err) || !s.running.Load() {

@@ -1,4 +1,5 @@
-// Package memnet is a network in memory for tests in virtual time: buffered connections between named hosts, with cuts.
+// Package memnet is an in-memory network for tests in virtual time. It provides buffered
+// connections between named hosts, and network partitions.
 package memnet
 
 import (
@@ -11,57 +12,58 @@ import (
 	"time"
 )
 
-// Net joins hosts. A cut direction behaves as a cut cable under TCP: what is written is kept and arrives when the cut is
-// healed; connections are not closed.
+// Net connects hosts. A cut direction behaves like an unplugged cable under TCP: written data is
+// buffered and arrives when the cut is healed, and connections are not closed.
 type Net struct {
-	mu        sync.Mutex // guards everything of the net, its listeners and connections
+	mu        sync.Mutex // guards the net and all its listeners and connections
 	listeners map[string]*listener
 	cuts      map[[2]string]bool
 	conns     map[*conn]struct{}
-	changed   chan struct{} // closed and replaced at every change that a waiting dial, read or accept could see
+	changed   chan struct{} // closed and replaced on every change relevant to a blocked dial, read or accept
 	ports     int
 	writes    int
 }
 
-// Open is how many ends of connections are open.
+// Open returns the number of open connection endpoints.
 func (n *Net) Open() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.conns)
 }
 
-// Writes is how often anything was written to a connection.
+// Writes returns the total number of writes to connections.
 func (n *Net) Writes() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.writes
 }
 
-// New returns a net without hosts.
+// New returns a network with no hosts.
 func New() *Net {
 	return &Net{listeners: map[string]*listener{}, cuts: map[[2]string]bool{}, conns: map[*conn]struct{}{}, changed: make(chan struct{})}
 }
 
-// Host is the network as one host sees it.
+// Host is the network as seen from one host.
 type Host struct {
 	n    *Net
 	name string
 }
 
-// Host returns the network as the named host sees it.
+// Host returns the network as seen from the named host.
 func (n *Net) Host(name string) *Host { return &Host{n: n, name: name} }
 
-func (n *Net) poke() {
+func (n *Net) broadcast() {
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
 
-// Cut stops what goes from one host to another; healing lets it arrive.
+// Cut blocks traffic from one host to another or, if cut is false, heals the cut and delivers the
+// buffered data.
 func (n *Net) Cut(from, to string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cuts[[2]string{from, to}] = cut
-	n.poke()
+	n.broadcast()
 }
 
 // CutBoth cuts or heals both directions.
@@ -70,7 +72,7 @@ func (n *Net) CutBoth(a, b string, cut bool) {
 	n.Cut(b, a, cut)
 }
 
-// Kill closes all listeners and connections of a host, as the end of its process does.
+// Kill closes all listeners and connections of a host, as if its process had exited.
 func (n *Net) Kill(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -85,10 +87,11 @@ func (n *Net) Kill(name string) {
 			n.close(c)
 		}
 	}
-	n.poke()
+	n.broadcast()
 }
 
-// Listen takes an address: host:port; port 0, or an empty address, finds a free one.
+// Listen listens on addr, which has the form host:port. Port 0 or an empty address selects a free
+// port.
 func (h *Host) Listen(addr string) (net.Listener, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -101,11 +104,12 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	}
 	l := &listener{n: h.n, host: h.name, addr: addr}
 	h.n.listeners[addr] = l
-	h.n.poke()
+	h.n.broadcast()
 	return l, nil
 }
 
-// Dial connects to an address. It waits while a direction is cut, and fails if there is no listener.
+// Dial connects to an address. It waits while a direction is cut, and fails if there is no
+// listener.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n := h.n
 	n.mu.Lock()
@@ -118,7 +122,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		if !n.cuts[[2]string{h.name, l.host}] && !n.cuts[[2]string{l.host, h.name}] {
 			mine, theirs := n.pair(h.name, l.host, addr)
 			l.backlog = append(l.backlog, theirs)
-			n.poke()
+			n.broadcast()
 			n.mu.Unlock()
 			return mine, nil
 		}
@@ -129,7 +133,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 }
 
-// wait lets the lock go until something changes.
+// wait releases the lock until something changes.
 func (n *Net) wait(done <-chan struct{}) error {
 	ch := n.changed
 	n.mu.Unlock()
@@ -184,7 +188,7 @@ func (l *listener) Close() error {
 		for _, c := range l.backlog {
 			l.n.close(c)
 		}
-		l.n.poke()
+		l.n.broadcast()
 	}
 	return nil
 }
@@ -203,11 +207,11 @@ type conn struct {
 	peer          *conn
 	in            []byte // written by the peer and not yet read
 	closed        bool
-	deadline      <-chan struct{} // of reads; nil without one
+	deadline      <-chan struct{} // read deadline; nil if none
 	stop          func()
 }
 
-// close ends one side; the other reads what is left and then the end.
+// close closes one side of a connection. The other side reads the remaining data and then EOF.
 func (n *Net) close(c *conn) {
 	if !c.closed {
 		c.closed = true
@@ -215,7 +219,7 @@ func (n *Net) close(c *conn) {
 		if c.stop != nil {
 			c.stop()
 		}
-		n.poke()
+		n.broadcast()
 	}
 }
 
@@ -248,7 +252,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// Write never blocks: it is as if the buffers on the way had no end.
+// Write never blocks, as if the network's buffers were unbounded.
 func (c *conn) Write(b []byte) (int, error) {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
@@ -260,7 +264,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 	c.peer.in = append(c.peer.in, b...)
 	c.n.writes++
-	c.n.poke()
+	c.n.broadcast()
 	return len(b), nil
 }
 
@@ -291,6 +295,6 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 		timer := time.AfterFunc(time.Until(t), func() { close(done) })
 		c.stop = func() { timer.Stop() }
 	}
-	c.n.poke() // a read under way goes by the new deadline
+	c.n.broadcast() // a pending read uses the new deadline
 	return nil
 }

@@ -2,67 +2,76 @@ package state
 
 import "iter"
 
-// Alert is a rule: where to send a notice when something of the given kinds happens.
+// Alert is a rule that says where to send a notification when an event of the given kinds occurs.
 type Alert struct {
 	rowCommon
-	// Workspace is the id of the one that the rule covers, "" for all of them.
+	// Workspace is the ID of the workspace that the rule covers, or "" for all workspaces.
 	Workspace string `codec:"w,omitempty"`
 	Name      string `codec:"n"`
 	// Workflow (module/target) narrows the rule to the runs of one workflow; "" = all.
 	Workflow string `codec:"f,omitempty"`
-	// On are the kinds of events: scheduler.AlertKinds.
+	// On lists the kinds of events: scheduler.AlertKinds.
 	On []string `codec:"o"`
-	// After is how long something has to last, milliseconds; 0 = as usual for its kind.
+	// After is how long a condition must last, in milliseconds; 0 = the default for its kind.
 	After int64 `codec:"a,omitempty"`
-	// To says where notices go: an address of package node/telemetry/notify, encrypted.
+	// To is the encrypted destination of notifications, an address of package
+	// node/telemetry/notify.
 	To        []byte `codec:"t"`
 	CreatedAt int64  `codec:"c"`
-	// Calls is the workflow (module/target) that is run instead, if the rule comes from on_failure in the code of a module.
+	// Calls is the workflow (module/target) that is run instead, if the rule comes from on_failure
+	// in a module's code.
 	Calls string `codec:"c2,omitempty"`
-	// Seen is the log time before which ended runs need not be looked at again.
+	// Seen is the log time before which finished runs need not be evaluated again.
 	Seen int64 `codec:"s"`
-	// Told are the conditions that were told, or need not be told, and still hold.
+	// Told lists the conditions that still hold and have been reported, or need not be.
 	Told []string `codec:"h,omitempty"`
-	// SentAt is when a notice was last delivered; Trouble says why the latest one could not be.
-	SentAt  int64  `codec:"l,omitempty"`
-	Trouble string `codec:"x,omitempty"`
+	// SentAt is when a notification was last delivered. Trouble is the delivery error of the latest
+	// one.
+	SentAt    int64  `codec:"l,omitempty"`
+	LastError string `codec:"x,omitempty"`
 }
 
 func (*Alert) table() Table  { return TableAlerts }
 func (a *Alert) key() string { return join(a.Workspace, a.Name) }
 
-// Alert reads a rule, nil when there is none.
+// Alert returns the named rule, or nil if there is none.
 func (v *View) Alert(workspace, name string) *Alert {
 	return one[*Alert](v, TableAlerts, "id", join(workspace, name))
 }
 
-// Alerts walks all rules, those of the whole mesh first.
+// Alerts walks all rules, mesh-wide rules first.
 func (v *View) Alerts() iter.Seq[*Alert] { return walk[*Alert](v, TableAlerts, "id", "", "") }
 
-// Notice is what an alert has to tell. Its content never changes, so that a receiver can recognise a repeat by the id.
-type Notice struct {
+// Notification is a message from an alert. Its content never changes, so that a receiver can detect
+// duplicates by ID.
+type Notification struct {
 	rowCommon
 	ID string `codec:"id"`
 	// Workspace and Alert name the rule.
 	Workspace string `codec:"w,omitempty"`
 	Alert     string `codec:"n"`
 	CreatedAt int64  `codec:"c"`
-	// Content is JSON: scheduler.NoticeContent.
+	// Content is JSON: scheduler.NotificationContent.
 	Content []byte `codec:"d"`
-	// Trouble is why it could not be delivered at first, "" = it was not tried yet.
-	Trouble string `codec:"x,omitempty"`
+	// LastError is the error from the first delivery attempt; "" = not attempted yet.
+	LastError string `codec:"x,omitempty"`
 }
 
-func (*Notice) table() Table  { return TableNotices }
-func (n *Notice) key() string { return n.ID }
+func (*Notification) table() Table  { return TableNotifications }
+func (n *Notification) key() string { return n.ID }
 
-// Notice reads one that is not delivered yet, nil when there is none.
-func (v *View) Notice(id string) *Notice { return one[*Notice](v, TableNotices, "id", id) }
+// Notification returns the undelivered notification with the given ID, or nil if there is none.
+func (v *View) Notification(id string) *Notification {
+	return one[*Notification](v, TableNotifications, "id", id)
+}
 
-// Notices walks those that are not delivered yet, the oldest first.
-func (v *View) Notices() iter.Seq[*Notice] { return walk[*Notice](v, TableNotices, "id", "", "") }
+// Notifications walks the undelivered notifications, oldest first.
+func (v *View) Notifications() iter.Seq[*Notification] {
+	return walk[*Notification](v, TableNotifications, "id", "", "")
+}
 
-// EndedRootsSince walks the executions of root steps that got their result at the log time or later, in that order.
+// EndedRootsSince walks the executions of root steps that got their result at or after the given
+// log time, in that order.
 func (v *View) EndedRootsSince(at int64) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "ended", "", be8(at))
 }

@@ -5,31 +5,33 @@ import (
 	"slices"
 )
 
-// Asset is a set of files that does not change: a list of them, kept as a blob, under an id that is made of what it is. The row
-// stays while anything refers to the list.
+// Asset is an immutable set of files. Their list is stored as a blob, and the ID is derived from
+// the content. The row is kept while anything refers to the list.
 type Asset struct {
 	rowCommon
 	ID   string `codec:"i"`
 	Name string `codec:"n,omitempty"` // "" = none
-	// Count is the number of its files, Size what they have together, bytes.
+	// Count is the number of files, and Size their total size in bytes.
 	Count int   `codec:"c"`
 	Size  int64 `codec:"s"`
-	// BlobKey of the list of its files (node/storage/asset).
+	// BlobKey is the key of the file list (node/storage/asset).
 	BlobKey string `codec:"b"`
-	// Entry is the one file of an asset that has no other.
+	// Entry is the asset's file, if it has only one.
 	Entry *AssetEntry `codec:"e,omitempty"`
-	// UsedAt is the log time, milliseconds, at which a row that refers to it was written last, or some minutes before. That of an
-	// upload is ahead, so that it is kept until a run takes it.
+	// UsedAt is the log time, in milliseconds, at which a row that refers to the asset was last
+	// written, or up to a few minutes earlier. For an upload it is in the future, so that the asset
+	// is kept until a run uses it.
 	UsedAt int64 `codec:"u"`
-	// Projects are those whose executions have made it; it does not exist for others. The first format did not note them, so none stands for all.
+	// Projects are the projects whose executions created the asset; it does not exist for others.
+	// The first format did not record them, so an empty list means all projects.
 	Projects []string `codec:"pr,omitempty"`
-	// Workspaces are theirs.
+	// Workspaces are the workspaces of those executions.
 	Workspaces []string `codec:"ws,omitempty"`
 }
 
 // AssetEntry is a file of an asset.
 type AssetEntry struct {
-	Path     string `codec:"p"` // with slashes
+	Path     string `codec:"p"` // slash-separated
 	BlobKey  string `codec:"b"`
 	Size     int64  `codec:"s"`
 	Metadata []byte `codec:"x,omitempty"` // a JSON object
@@ -38,34 +40,35 @@ type AssetEntry struct {
 func (*Asset) table() Table  { return TableAssets }
 func (a *Asset) key() string { return a.ID }
 
-// In tells whether the asset exists for a project.
+// In reports whether the asset exists for a project.
 func (a *Asset) In(project string) bool {
 	return len(a.Projects) == 0 || slices.Contains(a.Projects, project)
 }
 
-// Reference to the asset, with what is known of it without reading its list.
+// Reference returns a reference to the asset, with the metadata that is available without reading
+// its file list.
 func (a *Asset) Reference() Reference {
 	return Reference{Kind: KindAsset, ID: a.ID, Name: a.Name, Count: a.Count, Size: a.Size, BlobKey: a.BlobKey}
 }
 
-// Asset by id, nil when there is none.
+// Asset returns the asset with the given ID, or nil if there is none.
 func (v *View) Asset(id string) *Asset { return one[*Asset](v, TableAssets, "id", id) }
 
-// Assets walks all of them.
+// Assets walks all assets.
 func (v *View) Assets() iter.Seq[*Asset] { return walk[*Asset](v, TableAssets, "id", "", "") }
 
-// Persisted records that an execution has made an asset, or has made again what was there.
+// Persisted records that an execution has created an asset, or recreated an existing one.
 type Persisted struct {
 	rowCommon
 	Execution string `codec:"e"`
 	Asset     string `codec:"a"`
-	BlobKey   string `codec:"b"` // of the asset's list, which stays with the row
+	BlobKey   string `codec:"b"` // the asset's file list, kept as long as the row
 }
 
 func (*Persisted) table() Table  { return TablePersisted }
 func (p *Persisted) key() string { return join(p.Execution, p.Asset) }
 
-// PersistedBy walks the assets that an execution has made.
+// PersistedBy walks the assets that an execution has created.
 func (v *View) PersistedBy(e ExecutionID) iter.Seq[*Persisted] {
 	return walk[*Persisted](v, TablePersisted, "id", join(e.String()), "")
 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// BenchmarkPackedRuns measures what a million finished runs that are packed cost: heap and snapshot, per run, and the time to restore.
+// BenchmarkPackedRuns measures what a million finished runs that are packed cost: heap and
+// snapshot, per run, and the time to restore.
 //
 //	go test ./consensus/state -run xxx -bench PackedRuns -benchtime 1x
 func BenchmarkPackedRuns(b *testing.B) {

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// BlobKeys walks the keys of the blobs that a row, or a request, names: those of values, references, packs, and whatever else has a field
-// BlobKey or RefsKey. A key may come more than once.
+// BlobKeys walks the keys of the blobs that a row or request refers to: those of values,
+// references, packs, and anything else with a BlobKey or RefsKey field. A key may be yielded more
+// than once.
 func BlobKeys(r any) iter.Seq[string] {
 	return func(yield func(string) bool) { walkKeys(reflect.ValueOf(r), yield) }
 }
 
-// BlobKeys are those of the row that the effect puts. list is that of RefsKey.
+// BlobKeys returns the blob keys of the row that the effect puts. list is the row's RefsKey.
 func (e Effect) BlobKeys() (keys []string, list string, err error) {
 	r, err := e.row()
 	if err != nil {
@@ -21,7 +22,8 @@ func (e Effect) BlobKeys() (keys []string, list string, err error) {
 	return slices.Collect(BlobKeys(r)), RefsKey(r), nil
 }
 
-// RefsKey is a blob with the keys of further blobs that a row needs, "" for most rows.
+// RefsKey returns the key of a blob that lists further blobs that the row needs. It is "" for most
+// rows.
 func RefsKey(r Row) string {
 	switch r := r.(type) {
 	case *Pack:
@@ -32,7 +34,7 @@ func RefsKey(r Row) string {
 	return ""
 }
 
-// walkKeys is false when yield wants no more.
+// walkKeys yields the blob keys in v. It returns false once yield does.
 func walkKeys(v reflect.Value, yield func(string) bool) bool {
 	switch v.Kind() {
 	case reflect.Pointer:

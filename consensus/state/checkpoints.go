@@ -2,8 +2,9 @@ package state
 
 import "iter"
 
-// Checkpoint is a named value of a step that the next attempt finds again. The row stays when the checkpoint is reset, because it
-// also says that the workspace has checkpoints of its own for the step.
+// Checkpoint is a named value of a step that is available to the next attempt. The row is kept when
+// the checkpoint is reset, because it also records that the workspace has its own checkpoints for
+// the step.
 type Checkpoint struct {
 	rowCommon
 	Run       string `codec:"r"`
@@ -21,10 +22,11 @@ func checkpointsOf(step StepID, workspace string) string {
 	return step.Run + "\x00" + be4(step.Number) + join(workspace)
 }
 
-// StepID is the step that it belongs to.
+// StepID returns the ID of the checkpoint's step.
 func (c *Checkpoint) StepID() StepID { return StepID{Run: c.Run, Number: c.Step} }
 
-// Checkpoints walks those that were written in a workspace, by name. Those that were reset are among them.
+// Checkpoints walks the checkpoints of a step that were written in a workspace, by name, including
+// those that were reset.
 func (v *View) Checkpoints(step StepID, workspace string) iter.Seq[*Checkpoint] {
 	return walk[*Checkpoint](v, TableCheckpoints, "id", checkpointsOf(step, workspace), "")
 }

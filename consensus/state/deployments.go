@@ -9,39 +9,43 @@ import (
 	"strings"
 )
 
-// Deployment is code that the mesh itself carries to the nodes of a workspace, in versions.
+// Deployment is versioned code that the mesh itself distributes to the nodes of a workspace.
 type Deployment struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Name      string `codec:"n"`
-	// Serves are the modules that new runs take from the current version.
+	// Serves lists the modules that new runs take from the current version.
 	Serves []string `codec:"s,omitempty"`
-	// Versions that are kept, the oldest first. The last one is the current one.
+	// Versions are the retained versions, oldest first. The last one is current.
 	Versions []DeployedVersion `codec:"v"`
-	// Script marks a single file that was sent only to be run: its schedules do not start, and it is removed when other deployments need room.
+	// Script marks a single file that was uploaded only to be run. Its schedules do not start, and
+	// it is evicted when other deployments need space.
 	Script bool `codec:"x,omitempty"`
 }
 
 // DeployedVersion is one version of a deployment.
 type DeployedVersion struct {
 	Number int `codec:"n"`
-	// Code names what nodes unpack and import: versions with the same content have the same.
+	// Code identifies what nodes unpack and import. Versions with the same content have the same
+	// Code.
 	Code string `codec:"c"`
-	// BlobKey is that of the bundle, Size its bytes.
+	// BlobKey is the key of the bundle, and Size its size in bytes.
 	BlobKey string `codec:"b"`
 	Size    int64  `codec:"z"`
-	// Imports are the modules to import, Modules those in which tasks and workflows were found, too.
+	// Imports are the modules to import. Modules also includes those in which tasks and workflows
+	// were found.
 	Imports []string `codec:"i"`
 	Modules []string `codec:"m"`
-	// Environment says how its Python environment is made, as JSON; nil = it uses that of the node. Files are the blobs that this needs.
+	// Environment describes, as JSON, how to build the version's Python environment; nil = use the
+	// node's. Files are the blobs that the environment needs.
 	Environment []byte         `codec:"e,omitempty"`
 	Files       []DeployedFile `codec:"f,omitempty"`
-	// At is log time, milliseconds, By the name of the caller, "" if it had none.
+	// At is the log time in milliseconds. By is the name of the caller, or "" if it had none.
 	At int64  `codec:"t"`
 	By string `codec:"u,omitempty"`
-	// From is the older version to which this one goes back, 0 for none.
+	// From is the older version that this one rolls back to, or 0 for none.
 	From int `codec:"r,omitempty"`
-	// Repair says that 'coflux fix' has made it. Only clients read this.
+	// Repair reports that 'coflux fix' created the version. Only clients read it.
 	Repair bool `codec:"~r,omitempty"`
 }
 
@@ -50,7 +54,7 @@ type DeployedFile struct {
 	BlobKey string `codec:"b"`
 }
 
-// CodeOf names the code of a version by its content, after its deployment.
+// CodeOf returns the code ID of a version: the deployment's name followed by a hash of the content.
 func CodeOf(deployment, bundle string, imports []string, environment []byte) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%q\n%s", bundle, imports, environment))
 	return deployment + "@" + hex.EncodeToString(sum[:6])
@@ -59,10 +63,10 @@ func CodeOf(deployment, bundle string, imports []string, environment []byte) str
 func (*Deployment) table() Table  { return TableDeployments }
 func (d *Deployment) key() string { return join(d.Workspace, d.Name) }
 
-// Current is the version that new runs use.
+// Current returns the version that new runs use.
 func (d *Deployment) Current() *DeployedVersion { return &d.Versions[len(d.Versions)-1] }
 
-// Version gives one by its number, nil if it is not kept.
+// Version returns the version with the given number, or nil if it is not retained.
 func (d *Deployment) Version(number int) *DeployedVersion {
 	i := slices.IndexFunc(d.Versions, func(v DeployedVersion) bool { return v.Number == number })
 	if i < 0 {
@@ -71,22 +75,23 @@ func (d *Deployment) Version(number int) *DeployedVersion {
 	return &d.Versions[i]
 }
 
-// Deployment reads one, nil when there is none.
+// Deployment returns the named deployment, or nil if there is none.
 func (v *View) Deployment(workspace, name string) *Deployment {
 	return one[*Deployment](v, TableDeployments, "id", join(workspace, name))
 }
 
-// Deployments walks those of a workspace, by name.
+// Deployments walks the deployments of a workspace by name.
 func (v *View) Deployments(workspace string) iter.Seq[*Deployment] {
 	return walk[*Deployment](v, TableDeployments, "id", join(workspace), "")
 }
 
-// AllDeployments walks those of all workspaces.
+// AllDeployments walks the deployments of all workspaces.
 func (v *View) AllDeployments() iter.Seq[*Deployment] {
 	return walk[*Deployment](v, TableDeployments, "id", "", "")
 }
 
-// DeploymentOf is the one from which new runs of a workspace take a module, nil if nodes have it by themselves.
+// DeploymentOf returns the deployment that provides a module to new runs of a workspace, or nil if
+// nodes use their local code.
 func (v *View) DeploymentOf(workspace, module string) *Deployment {
 	for d := range v.Deployments(workspace) {
 		if slices.Contains(d.Serves, module) {
@@ -96,7 +101,8 @@ func (v *View) DeploymentOf(workspace, module string) *Deployment {
 	return nil
 }
 
-// CodeFor names the code with which new runs of a workspace execute a module, "" for what nodes have by themselves.
+// CodeFor returns the ID of the code with which new runs of a workspace execute a module, or "" for
+// the nodes' local code.
 func (v *View) CodeFor(workspace, module string) string {
 	if d := v.DeploymentOf(workspace, module); d != nil {
 		return d.Current().Code
@@ -104,7 +110,8 @@ func (v *View) CodeFor(workspace, module string) string {
 	return ""
 }
 
-// DeployedAs is the newest version with some code, nil if there is none, and its deployment.
+// DeployedAs returns the newest version with the given code ID and its deployment, or nil if there
+// is none.
 func (v *View) DeployedAs(workspace, code string) (*Deployment, *DeployedVersion) {
 	name, _, _ := strings.Cut(code, "@")
 	if d := v.Deployment(workspace, name); code != "" && d != nil {
@@ -117,7 +124,7 @@ func (v *View) DeployedAs(workspace, code string) (*Deployment, *DeployedVersion
 	return nil, nil
 }
 
-// CodeInUse gives the code that unfinished executions of a workspace need.
+// CodeInUse counts the unfinished executions of a workspace by the deployed code that they need.
 func (v *View) CodeInUse(workspace string) map[string]int {
 	uses := map[string]int{}
 	for e := range v.Unfinished(workspace) {

@@ -2,7 +2,8 @@ package state
 
 import "iter"
 
-// DeskRun says who has started a run at the desk, and so may see it there. It stays when the run is archived.
+// DeskRun records who started a run at the desk, and may therefore view it there. It is kept when
+// the run is archived.
 type DeskRun struct {
 	rowCommon
 	// Owner is scheduler.Principal.Owner.
@@ -11,10 +12,11 @@ type DeskRun struct {
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Target    string `codec:"t"`
-	// Parameters are the names that the arguments had when it was started.
+	// Parameters are the names of the arguments at the time the run was started.
 	Parameters []string `codec:"p,omitempty"`
 	CreatedAt  int64    `codec:"c"`
-	// Mail is the address that is to be told of its end, and Link what that mail leads to. Notice is the id of that mail, once it is made.
+	// Mail is the email address to notify when the run ends, and Link the URL in that email. Notice
+	// is the ID of the email's notification, once it has been created.
 	Mail   string `codec:"a,omitempty"`
 	Link   string `codec:"l,omitempty"`
 	Notice string `codec:"n,omitempty"`
@@ -23,25 +25,25 @@ type DeskRun struct {
 func (*DeskRun) table() Table  { return TableDeskRuns }
 func (r *DeskRun) key() string { return join(r.Owner, r.Run) }
 
-// Wished tells whether a mail has to be made when the run ends.
-func (r *DeskRun) Wished() bool { return r.Mail != "" && r.Notice == "" }
+// MailRequested reports whether an email must be created when the run ends.
+func (r *DeskRun) MailRequested() bool { return r.Mail != "" && r.Notice == "" }
 
-// DeskRun reads one, nil if the owner has not started that run.
+// DeskRun returns the owner's record of a run, or nil if the owner did not start it.
 func (v *View) DeskRun(owner, run string) *DeskRun {
 	return one[*DeskRun](v, TableDeskRuns, "id", join(owner, run))
 }
 
-// DeskRunsOf walks those of an owner, by the ids of the runs.
+// DeskRunsOf walks the desk runs of an owner by run ID.
 func (v *View) DeskRunsOf(owner string) iter.Seq[*DeskRun] {
 	return walk[*DeskRun](v, TableDeskRuns, "id", join(owner), "")
 }
 
-// OldestDeskRuns walks all of them, the oldest first.
+// OldestDeskRuns walks all desk runs, oldest first.
 func (v *View) OldestDeskRuns() iter.Seq[*DeskRun] {
 	return walk[*DeskRun](v, TableDeskRuns, "created", "", "")
 }
 
-// WishedDeskRuns walks those for which a mail has to be made.
-func (v *View) WishedDeskRuns() iter.Seq[*DeskRun] {
+// MailRequestedDeskRuns walks the desk runs for which an email must be created.
+func (v *View) MailRequestedDeskRuns() iter.Seq[*DeskRun] {
 	return walk[*DeskRun](v, TableDeskRuns, "wished", "", "")
 }

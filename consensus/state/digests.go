@@ -1,28 +1,29 @@
 package state
 
-// keptDigests is how many of the latest indexes a store knows its digest at.
+// keptDigests is the number of recent indexes for which a store keeps its digest.
 const keptDigests = 4096
 
-// digests are those of the latest indexes, so that replicas can be compared that are not equally far.
+// digests holds the digests of recent indexes, so that replicas at different indexes can be
+// compared.
 type digests struct {
 	from, to uint64 // the first and the last known index
 	ring     [keptDigests]uint64
 }
 
-// add notes the digest of the index after the last one.
+// add records the digest of the next index.
 func (d *digests) add(index, digest uint64) {
 	d.to = index
 	d.from = max(d.from, index-min(index, keptDigests-1))
 	d.ring[index%keptDigests] = digest
 }
 
-// startAt forgets everything before an index.
+// startAt discards the digests before index.
 func (d *digests) startAt(index, digest uint64) {
 	d.from = index
 	d.add(index, digest)
 }
 
-// DigestAt returns the digest of the state as it was at an index, if the store still knows it.
+// DigestAt returns the digest of the state at an index, if the store still has it.
 func (s *Store) DigestAt(index uint64) (digest uint64, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A store knows its digests at the latest indexes, those since the snapshot that it was restored from.
+// A store knows its digests at the latest indexes, those since the snapshot that it was restored
+// from.
 func TestDigestAt(t *testing.T) {
 	t.Parallel()
 	s, restored := New(), New()

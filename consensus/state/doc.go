@@ -1,2 +1,3 @@
-// Package state holds the replicated tables of the mesh and the one way in which committed entries change them.
+// Package state holds the replicated tables of the mesh and applies committed entries to them,
+// which is the only way they change.
 package state

@@ -2,11 +2,12 @@ package state
 
 import "iter"
 
-// Drain says that a person keeps new work away from a machine. It goes by the name of the node or worker, so it outlasts a restart and a new id.
+// Drain records that an operator is keeping new work off a machine. It is keyed by the name of the
+// node or worker, so it survives a restart and a new ID.
 type Drain struct {
 	rowCommon
 	Name string `codec:"n"`
-	// At is log time, milliseconds. By is the name of the person, "" if the client had none.
+	// At is the log time in milliseconds. By is the name of the user, or "" if the client had none.
 	At int64  `codec:"t"`
 	By string `codec:"b,omitempty"`
 }
@@ -14,8 +15,8 @@ type Drain struct {
 func (*Drain) table() Table  { return TableDrains }
 func (d *Drain) key() string { return d.Name }
 
-// Drain reads that of a name, nil if it is not drained.
+// Drain returns the drain for a name, or nil if it is not drained.
 func (v *View) Drain(name string) *Drain { return one[*Drain](v, TableDrains, "id", name) }
 
-// Drains walks all of them by name.
+// Drains walks all drains by name.
 func (v *View) Drains() iter.Seq[*Drain] { return walk[*Drain](v, TableDrains, "id", "", "") }

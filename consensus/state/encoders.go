@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Encoders are used again and again, because a new encoder takes more memory than most of what is encoded.
+// Encoders is a pool of encoders. A new encoder takes more memory than most encoded values.
 type Encoders struct{ pool sync.Pool }
 
 type encoder struct {
@@ -15,7 +15,7 @@ type encoder struct {
 	out   []byte
 }
 
-// NewEncoders makes encoders of one format.
+// NewEncoders returns a pool of encoders for one format.
 func NewEncoders(h codec.Handle) *Encoders {
 	return &Encoders{pool: sync.Pool{New: func() any {
 		e := &encoder{out: make([]byte, 0, 1<<10)}
@@ -24,7 +24,7 @@ func NewEncoders(h codec.Handle) *Encoders {
 	}}}
 }
 
-// Encode gives the value in memory of its own.
+// Encode returns the encoding of v in a newly allocated slice.
 func (s *Encoders) Encode(v any) ([]byte, error) {
 	e := s.pool.Get().(*encoder)
 	e.out = e.out[:0]

@@ -6,20 +6,21 @@ import (
 	"unique"
 )
 
-// entryVersion is the first byte of an encoded entry. A node that meets a higher one halts.
+// entryVersion is the first byte of an encoded entry. A node that reads a higher version halts.
 const entryVersion = 1
 
-// entryHead is what an encoded entry takes beside its effects, at most.
+// entryHead is the maximum size of an encoded entry, excluding its effects.
 const entryHead = 32
 
-// MaxEntry is the hard cap of an encoded entry in bytes; what is larger is refused before it is proposed. BatchBytes is
-// what a batch aims at.
+// MaxEntry is the hard limit on the size of an encoded entry in bytes; a larger entry is refused
+// before it is proposed. BatchBytes is the target size of a batch.
 const (
 	MaxEntry   = 512 << 10
 	BatchBytes = 64 << 10
 )
 
-// ErrRefused answers an entry that was made on another state than the one it met: nothing was changed.
+// ErrRefused is returned for an entry that was decided on a different state than the one it is
+// applied to. Nothing was changed.
 var ErrRefused = errors.New("entry refused: it was made on another state than this one")
 
 // Entry is what the log carries: the effects of one batch of decisions.
@@ -28,11 +29,12 @@ var ErrRefused = errors.New("entry refused: it was made on another state than th
 //	byte 1...   msgpack array [base, time, effects], an effect being [table, row] or [table, nil, key]
 type Entry struct {
 	_struct bool `codec:",toarray"` //lint:ignore U1000 tells the codec to write an array
-	// Base is the index of the state that the effects were decided on; the entry makes it Base+1.
+	// Base is the index of the state that the effects were decided on. Applying the entry advances
+	// it to Base+1.
 	Base uint64
-	// Time is the log time of the decisions, milliseconds.
+	// Time is the log time of the decisions, in milliseconds.
 	Time int64
-	// Effects in the order in which they were made; at most one per row.
+	// Effects are in the order in which they were made, with at most one per row.
 	Effects []Effect
 }
 
@@ -45,15 +47,15 @@ type Effect struct {
 	Key []byte
 }
 
-// Size of the effect in an entry, at most.
+// Size returns an upper bound on the size of the effect in an entry.
 func (e Effect) Size() int {
 	if e.Table == 0 {
-		return 0 // made and unmade: not in the entry
+		return 0 // created and then deleted: not in the entry
 	}
 	return len(e.Row) + len(e.Key) + 12
 }
 
-// Encode writes the entry.
+// Encode returns the encoded entry.
 func (e *Entry) Encode() ([]byte, error) {
 	body, err := encode(e)
 	if err != nil {
@@ -62,7 +64,8 @@ func (e *Entry) Encode() ([]byte, error) {
 	return append([]byte{entryVersion}, body...), nil
 }
 
-// DecodeEntry reads an entry. An error means that this node does not understand it and must halt without advancing.
+// DecodeEntry decodes an entry. An error means that this node cannot interpret it and must halt
+// without advancing.
 func DecodeEntry(data []byte) (*Entry, error) {
 	if len(data) == 0 || data[0] != entryVersion {
 		return nil, &TooOld{Reason: "an entry of the log has a form that this version does not know"}
@@ -78,7 +81,7 @@ func unknownTable(t Table) error {
 	return &TooOld{Reason: fmt.Sprintf("the mesh writes to %v, which this version does not know", t)}
 }
 
-// row decodes the row of an effect and notes its share of the digest.
+// row decodes the row of an effect and sets its share of the digest.
 func (e Effect) row() (Row, error) {
 	s, ok := known.byNumber[e.Table]
 	if !ok {
@@ -89,7 +92,7 @@ func (e Effect) row() (Row, error) {
 		return nil, err
 	}
 	r.common().share = share(e.Table, e.Row)
-	if s, ok := r.(sharer); ok {
+	if s, ok := r.(interner); ok {
 		s.shared(func(text *string) { *text = unique.Make(*text).Value() })
 	}
 	return r, nil

@@ -6,79 +6,91 @@ import "iter"
 type Tier uint8
 
 const (
-	// TierChild: called by an execution.
+	// TierChild is for calls made by an execution.
 	TierChild Tier = iota
-	// TierRoot: the root step of a run.
+	// TierRoot is for the root step of a run.
 	TierRoot
 )
 
 // Execution is one attempt of a step.
 //
-// It is waiting (for a due time that has not come: Due is false; or for others: Wait is set), queued, assigned (Session is
-// set) or done (Result is set).
+// It is either waiting (for its due time, if Due is false, or for others, if Wait is set), queued,
+// assigned (Session is set) or done (Result is set).
 type Execution struct {
 	rowCommon
 	Run     string `codec:"r"`
 	Step    int    `codec:"s"`
 	Attempt int    `codec:"a"`
-	// Workspace, Module, Target, Type and Tier are copies: they are the queue's order.
+	// Workspace, Module, Target, Type and Tier are denormalized, because they determine the queue
+	// order.
 	Workspace string     `codec:"w"`
 	Module    string     `codec:"m"`
 	Target    string     `codec:"t"`
 	Type      TargetType `codec:"y"`
 	Tier      Tier       `codec:"i"`
-	// CreatedAt, ExecuteAfter (0 = at once), AssignedAt and CompletedAt are log time, milliseconds.
+	// CreatedAt, ExecuteAfter (0 = immediately), AssignedAt and CompletedAt are log times in
+	// milliseconds.
 	CreatedAt    int64 `codec:"c"`
 	ExecuteAfter int64 `codec:"x,omitempty"`
-	// Due is false while ExecuteAfter is ahead.
+	// Due is false while ExecuteAfter is in the future.
 	Due         bool   `codec:"u"`
 	Session     string `codec:"e,omitempty"`
 	AssignedAt  int64  `codec:"g,omitempty"`
 	CompletedAt int64  `codec:"o,omitempty"`
-	// Node is the id of the node it was given to; it stays when the session's row is gone.
+	// Node is the ID of the node that it was assigned to. It is kept after the session's row is
+	// deleted.
 	Node   string  `codec:"n,omitempty"`
 	Result *Result `codec:"z,omitempty"`
-	// Requires is the text of the tags that it needs, of its run and step together.
+	// Requires is the canonical string of the tags that its run and step together require.
 	Requires string `codec:"rq,omitempty"`
-	// Failures is how many attempts immediately before this one failed, one after the other.
+	// Failures is the number of consecutive failed attempts immediately before this one.
 	Failures int `codec:"f,omitempty"`
-	// Wait says that it is not placed before something else is final. Of what it is, the rows of table waits tell.
+	// Wait means that it is not placed until something else is final. The rows of table waits say
+	// what.
 	Wait WaitMode `codec:"wm,omitempty"`
-	// Losses is how many attempts of a durable step immediately before this one were lost without having completed a step.
+	// Losses is the number of attempts of a durable step immediately before this one that were lost
+	// without completing a step.
 	Losses int `codec:"lo,omitempty"`
-	// Lap is the attempt with which the present recurrence began, 0 for the first: in durable runs calls of an earlier one are
-	// not found again.
+	// Lap is the attempt with which the current recurrence began, or 0 for the first. In durable
+	// runs, calls from an earlier recurrence are not reused.
 	Lap int `codec:"lp,omitempty"`
-	// MemoKey is that of its step.
+	// MemoKey is copied from the step.
 	MemoKey string `codec:"mk,omitempty"`
-	// Once, DeferKey and CacheKey are those of its step. Once is also set when an execution was lost that had opened a stream.
+	// Once, DeferKey and CacheKey are copied from the step. Once is also set if an execution that
+	// had opened a stream was lost.
 	Once     bool   `codec:"on,omitempty"`
 	DeferKey string `codec:"dk,omitempty"`
 	CacheKey string `codec:"ck,omitempty"`
-	// Lease is how long it may be without contact, milliseconds: 0 = as long as its session says, LeaseOver = it has ended. A
-	// longer lease stays in force after the result until the process is known to be gone.
+	// Lease is how long it may be out of contact, in milliseconds: 0 = the session's lease,
+	// LeaseOver = the lease has ended. A longer lease stays in force after the result, until the
+	// process is known to be gone.
 	Lease int64 `codec:"ls,omitempty"`
-	// Behind is the name behind whose limit it waits, so that it is passed over while that is full. It is only set for names that have
-	// the value of an argument; for others a look at the target is enough.
+	// Behind is the name of the limit that it is waiting for, so that it is skipped while that
+	// limit is full. It is set only for names that contain the value of an argument; for other
+	// names, checking the target is enough.
 	Behind string `codec:"bh,omitempty"`
-	// Priority is that of its run.
+	// Priority is copied from the run.
 	Priority int `codec:"pr,omitempty"`
-	// Order is the number of its run among those of a trigger, which start in that order; else 0.
+	// Order is the sequence number of its run among a trigger's runs, which start in that order. It
+	// is 0 for other runs.
 	Order int64 `codec:"or,omitempty"`
-	// Code names the deployed code that it runs, "" for what its node has by itself.
+	// Code identifies the deployed code that it runs, or is "" for the node's local code.
 	Code string `codec:"co,omitempty"`
-	// Files is DeclaredTarget.Files of the session that it was given to; before that, what it would best have, "" = any. OtherFiles: it did not get them.
+	// Files is the DeclaredTarget.Files of the session that it was assigned to. Before assignment
+	// it is the preferred value; "" = any. OtherFiles means that the preference was not met.
 	Files      string `codec:"fi,omitempty"`
 	OtherFiles bool   `codec:"of,omitempty"`
-	// CreatedBy is who had the step run again, as in Run; "" for all other attempts.
+	// CreatedBy is who reran the step, as in Run. It is "" for all other attempts.
 	CreatedBy string `codec:"by,omitempty"`
-	// Used is what it has used, nil until its node has said that.
+	// Used is its resource usage, or nil until its node has reported that.
 	Used *Usage `codec:"~u,omitempty"`
-	// Expects is how many bytes of memory it is expected to use because an earlier attempt ran out of memory, 0 if none did.
+	// Expects is its expected memory use in bytes if an earlier attempt ran out of memory, and
+	// otherwise 0.
 	Expects int64 `codec:"~x,omitempty"`
-	// FailedItems is how many calls of a batch have failed for good, although the batch has a value.
+	// FailedItems is the number of calls in a batch that failed permanently, although the batch has
+	// a value.
 	FailedItems int `codec:"~f,omitempty"`
-	// Repair is nil unless a person has repaired the step with this attempt.
+	// Repair is nil unless a user repaired the step with this attempt.
 	Repair *Repair `codec:"~r,omitempty"`
 	// ReplaysFrom is the first of the interrupted attempts that this one resumes, or 0 if it starts
 	// after a failure, a rerun or suspend().
@@ -90,7 +102,7 @@ type Execution struct {
 	Warnings []string `codec:"~w,omitempty"`
 }
 
-// LeaseOver is the Lease of an execution of which nothing can be alive any more.
+// LeaseOver is the Lease of an execution whose processes can no longer be alive.
 const LeaseOver = -1
 
 func (*Execution) table() Table { return TableExecutions }
@@ -113,35 +125,37 @@ func executionKey(id ExecutionID) string {
 	return id.Run + "\x00" + be4(id.Step) + be4(id.Attempt)
 }
 
-// ID names the execution.
+// ID returns the execution's ID.
 func (e *Execution) ID() ExecutionID {
 	return ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Attempt}
 }
 
-// Queued tells whether it waits for a session.
+// Queued reports whether the execution is waiting for a session.
 func (e *Execution) Queued() bool { return e.Timely() && e.Wait == WaitNone }
 
-// Timely tells whether it was not given away yet though its time has come.
+// Timely reports whether the execution is due but not yet assigned.
 func (e *Execution) Timely() bool { return e.Result == nil && e.Session == "" && e.Due }
 
-// Class is the queue that an execution stands in: all in it can run on the same sessions.
+// Class identifies the queue of an execution. All executions in a class can run on the same
+// sessions.
 type Class struct {
 	Workspace, Module, Target string
 	Type                      TargetType
-	// Code is the deployed code that is needed, "" for what nodes have by themselves.
+	// Code is the required deployed code, or "" for the nodes' local code.
 	Code string
-	// Requires is the text of the tags that are needed.
+	// Requires is the canonical string of the required tags.
 	Requires string
-	// Behind is the name behind whose limit all in it wait, "" for none.
+	// Behind is the name of the limit that the class is waiting for, or "" for none.
 	Behind string
 }
 
-// target is where the classes of a target begin.
+// target returns the key prefix of the classes of c's target.
 func (c Class) target() string {
 	return join(c.Workspace, c.Module, c.Target, string(c.Type), c.Code)
 }
 
-// behindMark puts the classes that wait behind names after the others of their target, so that one seek passes them over.
+// behindMark sorts the classes that are waiting for limits after the other classes of their target,
+// so that one seek skips them.
 const behindMark = "\xfe"
 
 func (c Class) key() string {
@@ -151,26 +165,28 @@ func (c Class) key() string {
 	return c.target() + join(c.Requires)
 }
 
-// Untagged is the class with nothing but its target and code: what sessions declare.
+// Untagged returns the class with only its target and code, which is what sessions declare.
 func (c Class) Untagged() Class {
 	c.Requires, c.Behind = "", ""
 	return c
 }
 
-// Next is the place in the queues behind the class.
+// Next returns the position in the queues just after the class.
 func (c Class) Next() string { return c.key() + "\xff" }
 
-// Past is the place in the queues behind all classes of c's target whose Requires begins with the text.
+// Past returns the position in the queues after all classes of c's target whose Requires has the
+// given prefix.
 func (c Class) Past(requires string) string {
 	return c.target() + requires + "\xff"
 }
 
-// PastTarget is the place in the queues behind all classes of c's target, whatever their code and tags. Those without code come first.
+// PastTarget returns the position in the queues after all classes of c's target, regardless of code
+// and tags. Classes without code sort first.
 func (c Class) PastTarget() string {
 	return join(c.Workspace, c.Module, c.Target, string(c.Type)) + "\xff"
 }
 
-// Class of the execution.
+// Class returns the execution's class.
 func (e *Execution) Class() Class {
 	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.Behind}
 }
@@ -179,15 +195,17 @@ func (e *Execution) queueKey() string {
 	return e.Class().key() + string([]byte{byte(e.Tier)}) + be8(e.Turn(0)) + be8(e.Order) + e.key()
 }
 
-// priorityLead is how much longer something would have to wait to come before what has a priority that is higher by one, milliseconds.
+// priorityLead is the head start, in milliseconds of waiting time, that each level of priority is
+// worth.
 const priorityLead = 10 * 60 * 1000
 
-// NewRunsWait is for how long, milliseconds, a new run lets calls come first that others wait for. So runs are finished before others are begun, and
-// even a very long run does not keep new ones out.
+// NewRunsWait is how long, in milliseconds, a new run yields to calls that others are waiting for.
+// Runs therefore finish before new ones begin, and yet a very long run does not starve new ones.
 const NewRunsWait = 60 * 1000
 
-// Turn orders what is queued: the lowest comes first. It is the time since which the execution waits, or its target does if that was served
-// later, less a lead for its priority.
+// Turn returns the execution's sort key in the queue; the lowest goes first. It is the time at
+// which the execution began to wait, or at which its target was last served if that is later, minus
+// a head start for its priority.
 func (e *Execution) Turn(served int64) int64 {
 	turn := max(e.ExecuteAfter, e.CreatedAt, served) - int64(e.Priority)*priorityLead
 	if e.Tier == TierRoot {
@@ -196,22 +214,23 @@ func (e *Execution) Turn(served int64) int64 {
 	return turn
 }
 
-// Served is what placement remembers of a target.
+// Served is the placement history of a target.
 type Served struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Target    string `codec:"t"`
-	// At is when an execution was last given to a session, log time.
+	// At is the log time at which an execution was last assigned to a session.
 	At int64 `codec:"a"`
-	// Peaks are the bytes of memory that its latest executions have used, the latest last. There are none if all of these were below NotableMemory.
+	// Peaks are the peak memory usages of its latest executions in bytes, newest last. It is empty
+	// if all of them were below NotableMemory.
 	Peaks []int64 `codec:"p,omitempty"`
 }
 
 func (*Served) table() Table  { return TableServed }
 func (s *Served) key() string { return join(s.Workspace, s.Module, s.Target) }
 
-// Served gives a copy of the row of a target, or a new one if the target was never served.
+// Served returns a copy of a target's row, or a new row if the target has never been served.
 func (v *View) Served(workspace, module, target string) Served {
 	if s := one[*Served](v, TableServed, "id", join(workspace, module, target)); s != nil {
 		return *s
@@ -224,8 +243,9 @@ func (v *View) AllServed(workspace string) iter.Seq[*Served] {
 	return walk[*Served](v, TableServed, "id", join(workspace), "")
 }
 
-// memoisable tells whether a later call with the same key may be given it: it is open or gave a value, or has the outcome of
-// another, or was lost and may not be called again. What was retried is found by its newest attempt.
+// memoisable reports whether a later call with the same key may reuse the execution: it is
+// unfinished, returned a value, has the outcome of another execution, or was lost and must not be
+// called again. A retried step is found by its newest attempt.
 func (e *Execution) memoisable() bool {
 	return e.MemoKey != "" && (e.Result == nil || e.Result.Type == ResultValue || e.Result.Link != "" || e.Once && e.Result.Lost())
 }
@@ -238,25 +258,27 @@ func (e *Execution) memoKey() string {
 	return join(e.Run, e.Workspace, key) + be8(e.CreatedAt) + e.key()
 }
 
-// Memoised walks the executions of a run in a workspace with the memo key that are open or gave a value, newest first.
+// Memoised walks the executions of a run in a workspace that have the memo key and are unfinished
+// or returned a value, newest first.
 func (v *View) Memoised(run, workspace, key string) iter.Seq[*Execution] {
 	return walkBack[*Execution](v, TableExecutions, "memo", join(run, workspace, key), 0, "")
 }
 
-// failedMark keeps what has failed apart from what may be given to later calls.
+// failedMark separates failed executions from those that later calls may reuse.
 const failedMark = "failed "
 
-// failed tells whether it ended with something else than a value, and nothing follows it.
+// failed reports whether the execution ended without a value and no attempt follows it.
 func (e *Execution) failed() bool {
 	return e.MemoKey != "" && e.Result != nil && e.Result.Retry == 0 && !e.memoisable()
 }
 
-// Failed walks the executions of a run in a workspace with the memo key that have failed for good, newest first.
+// Failed walks the executions of a run in a workspace that have the memo key and failed
+// permanently, newest first.
 func (v *View) Failed(run, workspace, key string) iter.Seq[*Execution] {
 	return walkBack[*Execution](v, TableExecutions, "memo", join(run, workspace, failedMark+key), 0, "")
 }
 
-// Execution reads an execution, nil when there is none.
+// Execution returns the execution with the given ID, or nil if there is none.
 func (v *View) Execution(id ExecutionID) *Execution {
 	return one[*Execution](v, TableExecutions, "id", executionKey(id))
 }
@@ -278,12 +300,13 @@ func (v *View) AttemptsBefore(id ExecutionID) iter.Seq[*Execution] {
 	}
 }
 
-// LatestAttempt of a step, nil when the step is unknown.
+// LatestAttempt returns the latest execution of a step, or nil if the step is unknown.
 func (v *View) LatestAttempt(id StepID) *Execution {
 	return last[*Execution](v, TableExecutions, "id", id.Run+"\x00"+be4(id.Number))
 }
 
-// RunExecutions walks a run's executions by step number, from the given step on. Only a walk from step 0 is watched.
+// RunExecutions walks a run's executions by step number, starting at fromStep. Only a walk from
+// step 0 is watched.
 func (v *View) RunExecutions(run string, fromStep int) iter.Seq[*Execution] {
 	from := ""
 	if fromStep > 0 {
@@ -292,7 +315,7 @@ func (v *View) RunExecutions(run string, fromStep int) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "id", run+"\x00", from)
 }
 
-// Assigned walks the unfinished executions that were given to a session.
+// Assigned walks the unfinished executions that are assigned to a session.
 func (v *View) Assigned(session string) iter.Seq[*Execution] {
 	return func(yield func(*Execution) bool) {
 		for e := range v.Leased(session) {
@@ -303,7 +326,8 @@ func (v *View) Assigned(session string) iter.Seq[*Execution] {
 	}
 }
 
-// Leased walks the executions that were given to a session and are unfinished, or have a longer lease that has not ended.
+// Leased walks the executions that were assigned to a session and are unfinished, or have a longer
+// lease that has not ended.
 func (v *View) Leased(session string) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "session", join(session), "")
 }
@@ -318,8 +342,8 @@ func (v *View) Queue(c Class) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "queue", c.key(), "")
 }
 
-// ClassFrom is the first class at or behind a place in the queues, "" for the first of all; false when there is none. It
-// costs one seek, whatever stands in the class.
+// ClassFrom returns the first class at or after a position in the queues, where "" is the start. It
+// returns false if there is none. It costs one seek, regardless of the size of the class.
 func (v *View) ClassFrom(place string) (Class, bool) {
 	for e := range walk[*Execution](v, TableExecutions, "queue", "", place) {
 		return e.Class(), true
@@ -327,7 +351,7 @@ func (v *View) ClassFrom(place string) (Class, bool) {
 	return Class{}, false
 }
 
-// Classes walks the classes in which something is queued.
+// Classes walks the classes that have queued executions.
 func (v *View) Classes() iter.Seq[Class] {
 	return func(yield func(Class) bool) {
 		for c, ok := v.ClassFrom(""); ok && yield(c); {
@@ -336,30 +360,33 @@ func (v *View) Classes() iter.Seq[Class] {
 	}
 }
 
-// QueueOf is the place in the queues at which the classes of a workspace begin, for ClassFrom, or those of a module in it.
+// QueueOf returns the position in the queues at which the classes of a workspace, or of one of its
+// modules, begin. It is for use with ClassFrom.
 func QueueOf(workspace string, module ...string) string {
 	return join(append([]string{workspace}, module...)...)
 }
 
-// Linked walks the executions whose result says that they have the outcome of this one.
+// Linked walks the executions whose result links to the outcome of the given one.
 func (v *View) Linked(id ExecutionID) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "linked", join(id.String()), "")
 }
 
-// Deferrable walks the executions of a class's workspace and target with the defer key that no agent was given yet.
+// Deferrable walks the executions of a class's workspace and target that have the defer key and are
+// not yet assigned to an agent.
 func (v *View) Deferrable(c Class, key string) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "defer", join(c.Workspace, c.Module, c.Target, key), "")
 }
 
-// Cached walks the executions of a workspace with the cache key that are open or gave a value, newest first.
+// Cached walks the executions of a workspace that have the cache key and are unfinished or returned
+// a value, newest first.
 func (v *View) Cached(workspace, key string) iter.Seq[*Execution] {
 	return walkBack[*Execution](v, TableExecutions, "cache", join(workspace, key), 0, "")
 }
 
-// NextDue is the waiting execution with the nearest due time, nil when there is none.
+// NextDue returns the waiting execution with the earliest due time, or nil if there is none.
 func (v *View) NextDue() *Execution { return first[*Execution](v, TableExecutions, "due", "") }
 
-// EndedRoots walks the executions of root steps that have their result, the one that has had it longest first.
+// EndedRoots walks the executions of root steps that have a result, in order of completion.
 func (v *View) EndedRoots() iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "ended", "", "")
 }

@@ -2,8 +2,8 @@ package state
 
 import "iter"
 
-// Gate says that executions of a target wait behind the limit of a name (Execution.Behind), and when to look at them again. So a
-// name costs nothing while it has no room, however many there are.
+// Gate records that executions of a target are waiting for a named limit (Execution.Behind), and
+// when to check them again. A full limit therefore costs nothing, however many there are.
 type Gate struct {
 	rowCommon
 	Workspace string     `codec:"w"`
@@ -12,8 +12,9 @@ type Gate struct {
 	Type      TargetType `codec:"y"`
 	Code      string     `codec:"co,omitempty"`
 	Name      string     `codec:"n"`
-	// Opens is the log time before which the name has no room, as long as the limits are those that Under stands for. If it may have room at any
-	// time, it is when something from behind it was served last, so that names take turns.
+	// Opens is the log time before which the limit has no capacity, as long as the limits are those
+	// identified by Under. If it may have capacity at any time, Opens is when an execution waiting
+	// for it was last served, so that names take turns.
 	Opens int64 `codec:"o,omitempty"`
 	Under int64 `codec:"u,omitempty"`
 }
@@ -33,20 +34,20 @@ func (g *Gate) opensKey() string {
 	return g.Class().target() + be8(g.Under) + be8(g.Opens) + g.Name
 }
 
-// Class is the target, without tags.
+// Class returns the class of the gate's target, without tags.
 func (g *Gate) Class() Class {
 	return Class{Workspace: g.Workspace, Module: g.Module, Target: g.Target, Type: g.Type, Code: g.Code}
 }
 
-// HasGate tells whether the row is there.
+// HasGate reports whether a gate with the key of g exists.
 func (v *View) HasGate(g *Gate) bool { return one[*Gate](v, TableGates, "id", g.key()) != nil }
 
-// Gates walks those of a workspace.
+// Gates walks the gates of a workspace.
 func (v *View) Gates(workspace string) iter.Seq[*Gate] {
 	return walk[*Gate](v, TableGates, "id", join(workspace), "")
 }
 
-// Gated walks the targets of which something waits behind names.
+// Gated walks the targets that have executions waiting for named limits.
 func (v *View) Gated() iter.Seq[Class] {
 	return func(yield func(Class) bool) {
 		for from, more := "", true; more; {
@@ -59,12 +60,14 @@ func (v *View) Gated() iter.Seq[Class] {
 	}
 }
 
-// DueGates walks the gates of a target behind which something may start: all but those that open later than now under the
-// present limits. Those found under other limits come first, then those that wait longest. It tells later when the first of the others opens.
+// DueGates walks the gates of a target at which an execution may be able to start: all except those
+// that open after now under the current limits. Gates recorded under other limits come first, then
+// those that have waited longest. It calls later with the time at which the first remaining gate
+// opens.
 func (v *View) DueGates(c Class, under, now int64, later func(at int64)) iter.Seq[*Gate] {
 	return func(yield func(*Gate) bool) {
 		prefix := c.target()
-		for _, from := range []string{"", prefix + be8(under+1)} { // on both sides of the present limits
+		for _, from := range []string{"", prefix + be8(under+1)} { // on both sides of the current limits
 			for g := range walk[*Gate](v, TableGates, "opens", prefix, from) {
 				if from == "" && g.Under >= under {
 					break
@@ -89,7 +92,8 @@ func (v *View) DueGates(c Class, under, now int64, later func(at int64)) iter.Se
 	}
 }
 
-// Behind walks the classes of a target that wait behind a name, or behind none if that is "".
+// Behind walks the classes of a target that are waiting for the named limit, or for no limit if
+// name is "".
 func (v *View) Behind(c Class, name string) iter.Seq[Class] {
 	return func(yield func(Class) bool) {
 		c.Requires, c.Behind = "", name

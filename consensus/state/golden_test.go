@@ -15,8 +15,8 @@ import (
 
 var update = flag.Bool("update", false, "write golden files anew")
 
-// goldenRows holds a row of each table with every field set. The encodings are for ever: a log or a snapshot that was
-// written once must stay readable, and give the same digest.
+// goldenRows holds a row of each table with every field set. The encodings are forever: a log or a
+// snapshot that was written once must stay readable, and give the same digest.
 func goldenRows() []Row {
 	group, retry, limit, age := 3, true, 4, int64(5)
 	value := Value{Data: []byte(`"x"`), BlobKey: "ab", Size: 5,
@@ -58,8 +58,8 @@ func goldenRows() []Row {
 		&Tally{Session: "S1", Executions: 9},
 		&Kept{Workspace: "W1", Key: "ab", Execution: "R8:1:1", CreatedAt: 17, CompletedAt: 18, Value: value},
 		&Asset{ID: "A1", Name: "n", Count: 1, Size: 19, BlobKey: "ab", Entry: &AssetEntry{Path: "a/b", BlobKey: "cd", Size: 19, Metadata: []byte(`{"type":"t"}`)}, UsedAt: 20},
-		&Alert{Workspace: "W1", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}, CreatedAt: 2, Seen: 3, Told: []string{"c"}, SentAt: 4, Trouble: "why"},
-		&Notice{ID: "A1", Workspace: "W1", Alert: "a", CreatedAt: 2, Content: []byte("{}")},
+		&Alert{Workspace: "W1", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}, CreatedAt: 2, Seen: 3, Told: []string{"c"}, SentAt: 4, LastError: "why"},
+		&Notification{ID: "A1", Workspace: "W1", Alert: "a", CreatedAt: 2, Content: []byte("{}")},
 		&Persisted{Execution: "R1:1:1", Asset: "A1", BlobKey: "ab"},
 		&JoinToken{Hash: "hash", Uses: 2, Machines: []string{"m"}, ExpiresAt: 25},
 		&Dependency{Execution: "R1:1:1", On: "A1", BlobKey: "ab"},
@@ -103,7 +103,7 @@ func goldenRows() []Row {
 		&Execution{Run: "R4", Step: 1, Attempt: 1, Files: "0a", OtherFiles: true},
 		&Chunk{Stream: "R1:2_1", First: 37, Items: []Value{value, {Data: []byte("1")}}},
 		&Chunk{Stream: "R1:2_1", First: 39, Count: 40, BlobKey: "ab", RefsKey: "cd", Level: 1, Part: 2},
-		&Notice{ID: "A2", Alert: "a", CreatedAt: 2, Content: []byte("{}"), Trouble: "why"},
+		&Notification{ID: "A2", Alert: "a", CreatedAt: 2, Content: []byte("{}"), LastError: "why"},
 	}
 }
 
@@ -124,15 +124,15 @@ func laterRows() []Row {
 		&Calendar{Name: "bank", Country: "DE-BY", Weekend: []int{0}, OwnWeekend: true, Days: []CalendarDay{{Date: "12-24", Name: "Eve", Working: true}},
 			Imports: []CalendarImport{{File: "a.ics", Days: []CalendarDay{{Date: "2027-01-04"}}, Until: "2040-12-31"}}, At: 1, By: "ann"},
 		&Schedule{Workspace: "W2", Name: "close", Plan: Plan{Cron: "@daily", Calendar: "bank", FreeDay: "after"}},
-		&Trigger{Workspace: "W2", Module: "m", Target: "t", Paused: true, PausedBy: "ann", Reason: "r", Trouble: "t", Removed: true, Version: 3, Look: "L1", Waiting: 1, Staging: "L2",
-			Staged: 2, Untidy: true, Started: 4, Memory: []Memory{{Name: "state", Value: Value{Data: []byte("1")}}}, Past: []Triggered{{At: 1, Run: "R5", What: "a"}},
+		&Trigger{Workspace: "W2", Module: "m", Target: "t", Paused: true, PausedBy: "ann", Reason: "r", LastError: "t", Removed: true, Version: 3, LastPoll: "L1", Waiting: 1, Staging: "L2",
+			Staged: 2, HasOrphans: true, Started: 4, State: []TriggerStatePart{{Name: "state", Value: Value{Data: []byte("1")}}}, Past: []Triggered{{At: 1, Run: "R5", What: "a"}},
 			Source: Source{Kind: SourceFiles, What: []string{"/a/*"}, Every: 1, Timeout: 2, Batch: 3, Bare: true, Requires: map[string][]string{"a": {"1"}}, Secrets: []string{"S"},
 				Node: "n", Rest: 4, Marker: ".done", Copy: true, SkipExisting: true, Failed: true}},
-		&Arrival{Workspace: "W2", Trigger: "m/t", ResultOf: "R5:1:1", Number: 4, Argument: Value{Data: []byte("1")}, What: "a"},
+		&TriggerEvent{Workspace: "W2", Trigger: "m/t", ResultOf: "R5:1:1", Number: 4, Argument: Value{Data: []byte("1")}, What: "a"},
 		&Step{Run: "R7", Number: 2, Edited: true},
 		&Execution{Run: "R7", Step: 2, Attempt: 2, Repair: &Repair{HandedIn: true, Former: []Argument{{Index: 1, Value: Value{Data: []byte("7")}}}, Note: "by phone"}},
 		&Session{ID: "S8", State: SessionDraining, Drained: true},
-		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, Starved: true}},
+		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, OOMKilled: true}},
 		&Run{ID: "R6", Parent: "R5:2:1", FirstBy: "T1", FirstSchedule: "nightly"},
 		&Served{Workspace: "W2", Module: "m", Target: "t", At: 1, Peaks: []int64{1 << 30, 5}},
 		&Hold{Workspace: "W2", Execution: "R5:1:2", Session: "S8", Expects: 8 << 30},

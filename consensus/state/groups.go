@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// Group names a set of an execution's children; presentation only.
+// Group names a set of an execution's children, for display only.
 type Group struct {
 	rowCommon
 	Execution string `codec:"e"`

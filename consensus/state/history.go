@@ -16,7 +16,8 @@ type Observations struct {
 	More bool `codec:"m,omitempty"`
 }
 
-// Observation is one thing that a step has observed. The JSON names are those of the Python package.
+// Observation is one thing that a step has observed. The JSON names are those of the Python
+// package.
 type Observation struct {
 	// ID is unique within the step, or 0 if nothing can refer to the observation.
 	ID   int64           `codec:"i,omitempty" json:"id,omitempty"`
@@ -70,7 +71,8 @@ const (
 	// ObservedSkip: the observation with the ID Value will not be made again.
 	ObservedSkip ObservationKind = "skip"
 	// ObservedTurn precedes the done and skip records of a turn that may be the last of its loop.
-	// ObservedUndo takes those back, and ObservedRedo restores them (sdk/coflux/_durable/_last_iteration.py).
+	// ObservedUndo takes those back, and ObservedRedo restores them
+	// (sdk/coflux/_durable/_last_iteration.py).
 	ObservedTurn ObservationKind = "turn"
 	ObservedUndo ObservationKind = "undo"
 	ObservedRedo ObservationKind = "redo"

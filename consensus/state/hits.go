@@ -2,29 +2,31 @@ package state
 
 import "iter"
 
-// Hit is a request that made nothing: a call whose run had an execution with the same memo key, or a question whose run had
-// an input with the same key; the caller was given that.
+// Hit records a request that created nothing, because the caller was given an existing result: a
+// call whose run had an execution with the same memo key, or a question whose run had an input with
+// the same key.
 type Hit struct {
 	rowCommon
-	// Parent is the execution that called, Request the number of the call among its requests; together the cause.
+	// Parent is the calling execution, and Request the number of the call among its requests.
+	// Together they are the cause.
 	Parent  string `codec:"p"`
 	Request int64  `codec:"q"`
-	// Execution is the one that was found, "" when it was an input.
+	// Execution is the execution that was found, or "" if it was an input.
 	Execution string `codec:"e"`
 	Group     *int   `codec:"g,omitempty"`
-	// Input is the one that was found, "" when it was an execution.
+	// Input is the input that was found, or "" if it was an execution.
 	Input string `codec:"i,omitempty"`
 }
 
 func (*Hit) table() Table  { return TableHits }
 func (h *Hit) key() string { return join(h.Parent) + be8(h.Request) }
 
-// Hit finds the hit that an execution's request number was, nil when it was none.
+// Hit returns the hit for an execution's request number, or nil if that request was not a hit.
 func (v *View) Hit(parent ExecutionID, request int64) *Hit {
 	return one[*Hit](v, TableHits, "id", join(parent.String())+be8(request))
 }
 
-// HitsOf walks the hits that gave an execution to their callers.
+// HitsOf walks the hits that returned the given execution to their callers.
 func (v *View) HitsOf(id ExecutionID) iter.Seq[*Hit] {
 	return walk[*Hit](v, TableHits, "execution", join(id.String()), "")
 }

@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// StepID names a step: run id and number, written `R:3`.
+// StepID identifies a step by run ID and number, written `R:3`.
 type StepID struct {
 	Run    string
 	Number int
 }
 
-// ExecutionID names one attempt of a step, written `R:3:1`.
+// ExecutionID identifies one attempt of a step, written `R:3:1`.
 type ExecutionID struct {
 	Run     string
 	Step    int
@@ -24,13 +24,13 @@ func (id ExecutionID) String() string {
 	return id.Run + ":" + strconv.Itoa(id.Step) + ":" + strconv.Itoa(id.Attempt)
 }
 
-// StepID is the step that the execution is an attempt of.
+// StepID returns the ID of the step that the execution is an attempt of.
 func (id ExecutionID) StepID() StepID { return StepID{Run: id.Run, Number: id.Step} }
 
-// IsZero tells the absent id.
+// IsZero reports whether the ID is unset.
 func (id ExecutionID) IsZero() bool { return id.Run == "" }
 
-// ParseStepID reads `R:3`. ok is false for anything else.
+// ParseStepID parses an ID of the form `R:3`. ok is false for anything else.
 func ParseStepID(s string) (id StepID, ok bool) {
 	run, rest, found := strings.Cut(s, ":")
 	n, good := positive(rest)
@@ -40,7 +40,7 @@ func ParseStepID(s string) (id StepID, ok bool) {
 	return StepID{Run: run, Number: n}, true
 }
 
-// ParseExecutionID reads `R:3:1`. ok is false for anything else.
+// ParseExecutionID parses an ID of the form `R:3:1`. ok is false for anything else.
 func ParseExecutionID(s string) (id ExecutionID, ok bool) {
 	i := strings.LastIndexByte(s, ':')
 	if i < 0 {
@@ -54,7 +54,7 @@ func ParseExecutionID(s string) (id ExecutionID, ok bool) {
 	return ExecutionID{Run: step.Run, Step: step.Number, Attempt: n}, true
 }
 
-// positive reads a number of 1 to 2^31-1 written without sign or leading zeros.
+// positive parses a number from 1 to 2^31-1, written without a sign or leading zeros.
 func positive(s string) (int, bool) {
 	if s == "" || len(s) > 10 || s[0] == '0' {
 		return 0, false
@@ -63,7 +63,7 @@ func positive(s string) (int, bool) {
 	return int(n), err == nil && n > 0
 }
 
-// RunOf is the run in the id of an execution, step, input or run.
+// RunOf returns the run ID within the ID of an execution, step, input or run.
 func RunOf(id string) string {
 	if i := strings.IndexAny(id, ":/"); i >= 0 {
 		return id[:i]

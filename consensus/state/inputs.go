@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// InputID names an input: run id and number, written `R/i3`.
+// InputID identifies an input by run ID and number, written `R/i3`.
 type InputID struct {
 	Run    string
 	Number int
@@ -14,7 +14,7 @@ type InputID struct {
 
 func (id InputID) String() string { return id.Run + "/i" + strconv.Itoa(id.Number) }
 
-// ParseInputID reads `R/i3`. ok is false for anything else.
+// ParseInputID parses an ID of the form `R/i3`. ok is false for anything else.
 func ParseInputID(s string) (id InputID, ok bool) {
 	run, rest, found := strings.Cut(s, "/i")
 	n, good := positive(rest)
@@ -29,56 +29,58 @@ type Input struct {
 	rowCommon
 	Run    string `codec:"r"`
 	Number int    `codec:"n"`
-	// Workspace is that of the execution that asked.
+	// Workspace is the workspace of the execution that asked.
 	Workspace string `codec:"w"`
-	// Execution asked, with its request of that number; together they are the cause, by which a repeat is recognised.
+	// Execution is the execution that asked, and Request the number of its request. Together they
+	// are the cause, by which a duplicate is detected.
 	Execution string `codec:"e"`
 	Request   int64  `codec:"q"`
-	// Key finds it for later questions within the run, "" for none.
+	// Key identifies the input for later questions within the run; "" = none.
 	Key string `codec:"k,omitempty"`
 	// Alias is what Key would be with the canonical keys of the placeholders; "" if they have none.
 	Alias string `codec:"al,omitempty"`
 	// Template is Markdown with placeholders, whose values are sorted by name.
 	Template     string        `codec:"t"`
 	Placeholders []Placeholder `codec:"p,omitempty"`
-	// Schema is the text of the JSON Schema that an answer has to fit, "" = any answer does.
+	// Schema is the JSON Schema that an answer must match; "" = any answer.
 	Schema string `codec:"s,omitempty"`
-	// Initial is JSON to start the answer from, empty for none.
+	// Initial is the JSON with which the answer is prefilled, or empty for none.
 	Initial []byte `codec:"i,omitempty"`
 	Title   string `codec:"h,omitempty"`
-	// Actions are the labels of the two buttons, to respond and to dismiss; empty = the viewer's own.
+	// Actions are the labels of the respond and dismiss buttons; empty = the viewer's defaults.
 	Actions []string `codec:"a,omitempty"`
-	// Requires names the people that may answer. It is for viewers: nothing here enforces it.
+	// Requires describes who may answer. It is for viewers: nothing here enforces it.
 	Requires Tags `codec:"rq,omitempty"`
-	// CreatedAt is log time, milliseconds.
+	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
-	// Response ends it; nil while it is open.
+	// Response closes the input. It is nil while the input is open.
 	Response *Response `codec:"z,omitempty"`
 	// ReusedBy is the first execution that consumed the response twice, and warned about it.
 	ReusedBy string `codec:"ru,omitempty"`
 }
 
-// Placeholder of a template.
+// Placeholder is a named value in a template.
 type Placeholder struct {
 	Name  string `codec:"n"`
 	Value Value  `codec:"v"`
 }
 
-// ResponseType says how an input ended. The numbers are for ever: appended, never reused.
+// ResponseType says how an input ended. The values are stored: append new ones, and never reuse
+// one.
 type ResponseType uint8
 
 const (
-	// ResponseNone is the zero value: it is open.
+	// ResponseNone is the zero value: the input is open.
 	ResponseNone ResponseType = iota
 	// ResponseValue means that a person answered.
 	ResponseValue
 	// ResponseDismissed means that a person declined to answer.
 	ResponseDismissed
-	// ResponseCancelled: an execution takes the question back.
+	// ResponseCancelled means that an execution withdrew the question.
 	ResponseCancelled
 )
 
-// String is the name that clients see.
+// String returns the name that clients see.
 func (t ResponseType) String() string {
 	switch t {
 	case ResponseValue:
@@ -95,33 +97,35 @@ func (t ResponseType) String() string {
 // Response is how an input ended; the first that is recorded wins.
 type Response struct {
 	Type ResponseType `codec:"t"`
-	// Value is the answer, plain JSON as it was given.
+	// Value is the answer, as plain JSON exactly as it was submitted.
 	Value *Value `codec:"v,omitempty"`
-	// CreatedAt is log time, milliseconds.
+	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
-	// RequestID is the ULID of the request that gave it, "" for a cancellation: a repeat is recognised by it.
+	// RequestID is the ULID of the request that submitted the response, by which a duplicate is
+	// detected. It is "" for a cancellation.
 	RequestID string `codec:"q,omitempty"`
-	// CreatedBy is who gave it, as in Run.
+	// CreatedBy is who responded, as in Run.
 	CreatedBy string `codec:"by,omitempty"`
 }
 
 func (*Input) table() Table  { return TableInputs }
 func (i *Input) key() string { return i.Run + "\x00" + be4(i.Number) }
 
-// ID names the input.
+// ID returns the input's ID.
 func (i *Input) ID() InputID { return InputID{Run: i.Run, Number: i.Number} }
 
-// Input reads an input, nil when there is none.
+// Input returns the input with the given ID, or nil if there is none.
 func (v *View) Input(id InputID) *Input {
 	return one[*Input](v, TableInputs, "id", id.Run+"\x00"+be4(id.Number))
 }
 
-// InputByCause finds the input that an execution's request number made, nil when it made none.
+// InputByCause returns the input created by an execution's request number, or nil if there is none.
 func (v *View) InputByCause(execution ExecutionID, request int64) *Input {
 	return one[*Input](v, TableInputs, "cause", join(execution.String())+be8(request))
 }
 
-// InputByKey finds the input of a run that was asked for with the key in a workspace, nil when there is none.
+// InputByKey returns the input of a run that was requested with the key in a workspace, or nil if
+// there is none.
 func (v *View) InputByKey(run, workspace, key string) *Input {
 	return first[*Input](v, TableInputs, "key", join(run, workspace, key))
 }
@@ -136,17 +140,17 @@ func (v *View) RunInputs(run string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "id", run+"\x00", "")
 }
 
-// InputsOf walks the inputs that an execution made, in the order of its requests.
+// InputsOf walks the inputs that an execution created, in the order of its requests.
 func (v *View) InputsOf(execution ExecutionID) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "cause", join(execution.String()), "")
 }
 
-// OpenInputs walks the inputs of a workspace without response, oldest first.
+// OpenInputs walks the inputs of a workspace that have no response, oldest first.
 func (v *View) OpenInputs(workspace string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "open", join(workspace), "")
 }
 
-// AllOpenInputs walks those of all workspaces.
+// AllOpenInputs walks the open inputs of all workspaces.
 func (v *View) AllOpenInputs() iter.Seq[*Input] { return walk[*Input](v, TableInputs, "open", "", "") }
 
 // InputWaits walks the dependencies on an input: the executions that asked for it.

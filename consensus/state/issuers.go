@@ -2,33 +2,36 @@ package state
 
 import "iter"
 
-// Issuer is an OpenID provider whose tokens give access.
+// Issuer is an OpenID provider whose tokens grant access.
 type Issuer struct {
 	rowCommon
 	ID string `codec:"id"`
-	// URL is how its tokens name it.
+	// URL identifies the issuer in its tokens.
 	URL string `codec:"u"`
-	// Audiences for which a token may be made. {host} in one stands for the host that the client calls.
+	// Audiences are the accepted token audiences. In each, {host} stands for the host that the
+	// client calls.
 	Audiences []string `codec:"a,omitempty"`
-	// ClientID is what the provider calls the mesh when people log in with it on the web page; "" = they cannot.
+	// ClientID is the mesh's client ID at the provider, for logins to the web UI; "" = such logins
+	// are disabled.
 	ClientID string `codec:"c,omitempty"`
-	// ClientSecret is encrypted, and empty if the provider wants none.
+	// ClientSecret is encrypted. It is empty if the provider requires none.
 	ClientSecret []byte `codec:"s,omitempty"`
-	// Project that its users are confined to, "" for none.
+	// Project is the project that its users are confined to, or "" for none.
 	Project string `codec:"p,omitempty"`
-	// Grants say what its users may do: the first that fits counts.
+	// Grants define what its users may do. The first match applies.
 	Grants []Grant `codec:"g"`
 	// Keys are its public keys, as JSON (JWKS).
 	Keys []byte `codec:"k,omitempty"`
-	// Fixed says that a person gave the keys, and that the provider is not asked for others.
+	// Fixed means that the keys were supplied manually and are not fetched from the provider.
 	Fixed     bool  `codec:"f,omitempty"`
 	CreatedAt int64 `codec:"t"`
 }
 
-// Grant gives a role to the users whose token has a claim with a value, or to all of them if Claim is "".
+// Grant assigns a role to the users whose token has the given claim and value, or to all users if
+// Claim is "".
 type Grant struct {
 	Role string `codec:"r"`
-	// Workspaces are patterns, or {CLAIM} for those that a claim lists.
+	// Workspaces are patterns, or {CLAIM} for the workspaces listed in a claim.
 	Workspaces []string `codec:"w"`
 	Claim      string   `codec:"c,omitempty"`
 	Value      string   `codec:"v,omitempty"`
@@ -37,10 +40,11 @@ type Grant struct {
 func (*Issuer) table() Table  { return TableIssuers }
 func (i *Issuer) key() string { return i.ID }
 
-// Issuer reads one by id, nil when there is none.
+// Issuer returns the issuer with the given ID, or nil if there is none.
 func (v *View) Issuer(id string) *Issuer { return one[*Issuer](v, TableIssuers, "id", id) }
 
-// IssuerByURL finds the one that tokens call so, nil when there is none. There are few.
+// IssuerByURL returns the issuer with the given URL, or nil if there is none. It scans all issuers,
+// since there are few.
 func (v *View) IssuerByURL(url string) *Issuer {
 	for i := range v.Issuers() {
 		if i.URL == url {
@@ -50,5 +54,5 @@ func (v *View) IssuerByURL(url string) *Issuer {
 	return nil
 }
 
-// Issuers walks all of them.
+// Issuers walks all issuers.
 func (v *View) Issuers() iter.Seq[*Issuer] { return walk[*Issuer](v, TableIssuers, "id", "", "") }

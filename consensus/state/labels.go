@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Labels are what people know a run by, such as customer=4711: names with a value each.
+// Labels are name-value pairs by which users identify a run, such as customer=4711.
 type Labels map[string]string
 
 // Sorted walks the labels by name.
@@ -20,7 +20,7 @@ func (l Labels) Sorted() iter.Seq2[string, string] {
 	}
 }
 
-// With gives the labels with others in place of those of the same names. One without a value is taken away.
+// With returns a copy of l overlaid with others. Labels with an empty value are removed.
 func (l Labels) With(others Labels) Labels {
 	with := Labels{}
 	maps.Copy(with, l)

@@ -2,16 +2,18 @@ package state
 
 import "iter"
 
-// Observer follows what becomes of executions, for figures about the mesh. Its methods are called by the goroutine that applies
-// entries, one at a time and without a lock, so they must be quick.
+// Observer receives changes to executions, for metrics about the mesh. Its methods are called by
+// the goroutine that applies entries, one at a time and without a lock, so they must be fast.
 type Observer interface {
-	// Applied is called after each entry that changed executions. The view shows the state right after the entry.
+	// Applied is called after each entry that changed executions. The view shows the state right
+	// after the entry.
 	Applied(v *View, changed []ExecutionChange)
 	// Restored is called after a snapshot has replaced the whole state.
 	Restored(v *View)
 }
 
-// ExecutionChange is an execution before and after an entry. Before is nil for a new row, After for one that was removed.
+// ExecutionChange is an execution before and after an entry. Before is nil for a new row, After for
+// one that was removed.
 type ExecutionChange struct{ Before, After *Execution }
 
 // Observe sets the store's only observer. Call it before the first entry is applied.
@@ -35,7 +37,7 @@ func (v *View) Open() iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "open", "", "")
 }
 
-// QueueFrom walks the executions of a class that are queued in a tier, the oldest first.
+// QueueFrom walks the executions of a class that are queued in a tier, oldest first.
 func (v *View) QueueFrom(c Class, tier Tier) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "queue", c.key()+string([]byte{byte(tier)}), "")
 }

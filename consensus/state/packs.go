@@ -9,59 +9,64 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Pack is a blob with finished runs of one workspace whose rows have left the tables.
+// Pack is a blob of finished runs of one workspace whose rows have been moved out of the tables.
 type Pack struct {
 	rowCommon
 	ID        string `codec:"id"`
 	Workspace string `codec:"w"`
-	// BlobKey and Size of the file (node/storage/archive has its format); no key when all its runs were removed.
+	// BlobKey and Size describe the file (node/storage/archive defines its format). BlobKey is
+	// empty if all its runs were removed.
 	BlobKey string `codec:"k,omitempty"`
 	Size    int64  `codec:"s,omitempty"`
-	// First and Last are when the oldest and the newest of its runs were created, log time in milliseconds.
+	// First and Last are the creation times of its oldest and newest runs, as log times in
+	// milliseconds.
 	First int64 `codec:"f"`
 	Last  int64 `codec:"l"`
-	// Runs are the ids of the runs that are in it and not in the tables, sorted, each with a line's end. The file may have
-	// more.
+	// Runs are the IDs of the runs that are in the pack and not in the tables, sorted and
+	// newline-terminated. The file may contain more.
 	Runs string `codec:"r,omitempty"`
-	// Removed, likewise, are the runs that it had and that retention has removed: their ids are not given again.
+	// Removed lists, in the same format, the runs that retention has removed from the pack. Their
+	// IDs are not reused.
 	Removed string `codec:"x,omitempty"`
-	// Targets are the workflows of its runs, `module/target`, sorted; none when there are too many to list.
+	// Targets are the workflows of its runs, as `module/target`, sorted. It is empty if there are
+	// too many to list.
 	Targets []string `codec:"t,omitempty"`
-	// RefsKey is a blob with the keys of the blobs that its runs refer to, "" when there are none.
+	// RefsKey is the key of a blob that lists the blobs that its runs refer to, or "" if there are
+	// none.
 	RefsKey string `codec:"b,omitempty"`
 }
 
 func (*Pack) table() Table  { return TablePacks }
 func (p *Pack) key() string { return p.ID }
 
-// Has tells whether the run is to be read from it.
+// Has reports whether the run is to be read from the pack.
 func (p *Pack) Has(run string) bool { return hasLine(p.Runs, run) }
 
-// Lost tells whether it had the run, which was removed.
-func (p *Pack) Lost(run string) bool { return hasLine(p.Removed, run) }
+// HasRemoved reports whether the run was in the pack and has been removed.
+func (p *Pack) HasRemoved(run string) bool { return hasLine(p.Removed, run) }
 
-// List walks the runs that are to be read from it.
+// List walks the IDs of the runs that are to be read from the pack.
 func (p *Pack) List() iter.Seq[string] { return strings.FieldsSeq(p.Runs) }
 
-// Gone lists the runs that it had and that were removed.
-func (p *Pack) Gone() []string { return strings.Fields(p.Removed) }
+// RemovedRuns returns the IDs of the runs that have been removed from the pack.
+func (p *Pack) RemovedRuns() []string { return strings.Fields(p.Removed) }
 
-// Count of the runs that are to be read from it.
+// Count returns the number of runs that are to be read from the pack.
 func (p *Pack) Count() int { return strings.Count(p.Runs, "\n") }
 
-// hasLine looks a line up in sorted text.
+// hasLine reports whether text, whose lines are sorted, contains line.
 func hasLine(text, line string) bool {
 	i := sort.Search(len(text), func(i int) bool { return lineAt(text, i) >= line })
 	return i < len(text) && lineAt(text, i) == line
 }
 
-// lineAt is the line around a place in the text.
+// lineAt returns the line of text that contains offset i.
 func lineAt(text string, i int) string {
 	start := strings.LastIndexByte(text[:i], '\n') + 1
 	return text[start : start+strings.IndexByte(text[start:], '\n')]
 }
 
-// Lines is the sorted text of ids, each once.
+// Lines returns the IDs sorted, deduplicated and newline-terminated.
 func Lines(ids ...string) string {
 	sort.Strings(ids)
 	var b strings.Builder
@@ -74,43 +79,44 @@ func Lines(ids ...string) string {
 	return b.String()
 }
 
-// Pack reads a pack, nil when there is none.
+// Pack returns the pack with the given ID, or nil if there is none.
 func (v *View) Pack(id string) *Pack { return one[*Pack](v, TablePacks, "id", id) }
 
 // Packs walks all packs.
 func (v *View) Packs() iter.Seq[*Pack] { return walk[*Pack](v, TablePacks, "id", "", "") }
 
-// AnyPacks is one of the packs, nil when there is none.
+// AnyPacks returns an arbitrary pack, or nil if there is none.
 func (v *View) AnyPacks() *Pack { return first[*Pack](v, TablePacks, "id", "") }
 
-// PacksOf walks the packs of a workspace, from the one with the newest run on.
+// PacksOf walks the packs of a workspace, starting with the one that has the newest run.
 func (v *View) PacksOf(workspace string) iter.Seq[*Pack] {
 	return walkBack[*Pack](v, TablePacks, "last", join(workspace), 0, "")
 }
 
-// Packed finds the pack that has a run, or had it before it was removed; nil when none has.
+// Packed returns the pack that contains a run, or contained it before it was removed, or nil if
+// there is none.
 func (v *View) Packed(run string) *Pack {
 	id, known := v.packed.find(run)
 	if !known {
 		return nil
 	}
-	if p := v.Pack(id); p != nil && (p.Has(run) || p.Lost(run)) {
+	if p := v.Pack(id); p != nil && (p.Has(run) || p.HasRemoved(run)) {
 		return p
 	}
-	for p := range v.Packs() { // it has moved, before this view or after it
-		if p.Has(run) || p.Lost(run) {
+	for p := range v.Packs() { // the run has moved, before or after this view
+		if p.Has(run) || p.HasRemoved(run) {
 			return p
 		}
 	}
 	return nil
 }
 
-// Kept is the value of a packed execution that later calls with its cache key may be given.
+// Kept is the value of a packed execution that later calls with its cache key may reuse.
 type Kept struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Key       string `codec:"k"`
-	// Execution has the value; CreatedAt and CompletedAt are its own, log time in milliseconds.
+	// Execution produced the value. CreatedAt and CompletedAt are its log times in milliseconds.
 	Execution   string `codec:"e"`
 	CreatedAt   int64  `codec:"c"`
 	CompletedAt int64  `codec:"o"`
@@ -125,22 +131,23 @@ func (v *View) Kept(workspace, key string) iter.Seq[*Kept] {
 	return walkBack[*Kept](v, TableKept, "id", join(workspace, key), 0, "")
 }
 
-// OldestKept walks the kept values, the oldest first.
+// OldestKept walks the kept values, oldest first.
 func (v *View) OldestKept() iter.Seq[*Kept] { return walk[*Kept](v, TableKept, "age", "", "") }
 
-// packIndex says where to look for a packed run: a hint that the rows of a view confirm or not. It is made of the rows of
-// table packs and is no part of the state. It names each run that was ever packed once, and forgets none: older views may need
-// it. What it says of a run that has moved, or for which a decision was thrown away, costs a search.
+// packIndex maps packed runs to packs. It is only a hint, which is verified against the rows of a
+// view. It is derived from table packs and is not part of the state. It has one entry for each run
+// that was ever packed, and drops none, because older views may need them. A stale entry, for a run
+// that has moved or whose decision was discarded, costs a scan.
 type packIndex struct {
 	mu    sync.RWMutex // guards all below
 	packs []string
-	free  []int32          // places in packs whose pack is gone
-	place map[string]int32 // in packs, by id
-	runs  map[uint64]int32 // place of the pack, by hash of the run's id
+	free  []int32          // slots in packs whose pack was deleted
+	slots map[string]int32 // slot in packs, by pack ID
+	runs  map[uint64]int32 // slot of the pack, by hash of the run ID
 }
 
 func newPackIndex() *packIndex {
-	return &packIndex{place: map[string]int32{}, runs: map[uint64]int32{}}
+	return &packIndex{slots: map[string]int32{}, runs: map[uint64]int32{}}
 }
 
 func (x *packIndex) find(run string) (pack string, known bool) {
@@ -161,7 +168,7 @@ func (x *packIndex) add(p *Pack) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	i, ok := x.place[p.ID]
+	i, ok := x.slots[p.ID]
 	if !ok {
 		if n := len(x.free); n > 0 {
 			i, x.free = x.free[n-1], x.free[:n-1]
@@ -170,7 +177,7 @@ func (x *packIndex) add(p *Pack) {
 			i = int32(len(x.packs))
 			x.packs = append(x.packs, p.ID)
 		}
-		x.place[p.ID] = i
+		x.slots[p.ID] = i
 	}
 	for _, text := range []string{p.Runs, p.Removed} {
 		for run := range strings.FieldsSeq(text) {
@@ -179,18 +186,18 @@ func (x *packIndex) add(p *Pack) {
 	}
 }
 
-// drop gives the place of a pack that is gone to the next one: packs are merged for ever.
+// drop frees the slot of a deleted pack for reuse, since packs are merged continually.
 func (x *packIndex) drop(pack string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if i, ok := x.place[pack]; ok {
-		delete(x.place, pack)
+	if i, ok := x.slots[pack]; ok {
+		delete(x.slots, pack)
 		x.packs[i] = ""
 		x.free = append(x.free, i)
 	}
 }
 
-// indexPacks makes the index of a restored state.
+// indexPacks builds the pack index of a restored state.
 func indexPacks(txn *txn) *packIndex {
 	x := newPackIndex()
 	for p := range (&View{txn: txn}).Packs() {
@@ -199,7 +206,7 @@ func indexPacks(txn *txn) *packIndex {
 	return x
 }
 
-// WorkspaceOf is the workspace of a run, packed or not; "" for an unknown one.
+// WorkspaceOf returns the workspace of a run, packed or not, or "" if the run is unknown.
 func (v *View) WorkspaceOf(run string) string {
 	if r := v.Run(run); r != nil {
 		return r.Workspace

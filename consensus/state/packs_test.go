@@ -10,14 +10,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Every table is one of runs, or is known not to be: a new one must not be forgotten when runs are packed.
+// Every table is one of runs, or is known not to be: a new one must not be forgotten when runs are
+// packed.
 func TestEveryTableIsOfRunsOrNot(t *testing.T) {
 	t.Parallel()
 	others := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
-		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableKept: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotices: true,
+		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableKept: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
 		TableDeskRuns:  true,
 		TableWebhooks:  true,
-		TableCalendars: true, TableTriggers: true, TableArrivals: true,
+		TableCalendars: true, TableTriggers: true, TableTriggerEvents: true,
 		TableSchedules: true, TableReleases: true, TableIssuers: true, TableLimits: true, TableHolds: true, TableServed: true, TableDeployments: true, TableStarts: true, TableGates: true, TableDrains: true}
 	for _, s := range specs {
 		of := slices.ContainsFunc(runTables, func(r struct {
@@ -81,7 +82,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 	commit(t, s, 2, put(&Pack{ID: "P2", Workspace: "W", Runs: Lines("R4")}))
 	find := func(v *View, run string) string {
 		if p := v.Packed(run); p != nil {
-			return fmt.Sprint(p.ID, " ", p.Has(run), " ", p.Lost(run))
+			return fmt.Sprint(p.ID, " ", p.Has(run), " ", p.HasRemoved(run))
 		}
 		return ""
 	}

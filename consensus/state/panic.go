@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 )
 
-// Panic is a bug that some work ran into.
+// Panic is an error that holds a recovered panic.
 type Panic struct {
 	Value any
 	Stack string // for the log
@@ -13,7 +13,8 @@ type Panic struct {
 
 func (p *Panic) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
 
-// Contain calls f. If f panics, that becomes a *Panic, so that what one message, request or module runs into ends no node.
+// Contain calls f and converts a panic into a *Panic error, so that a bug triggered by one message,
+// request or module does not crash the node.
 func Contain(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -1,19 +1,19 @@
 package state
 
-// Repair is what a person has done to a step in one attempt. Execution.CreatedBy names the person.
+// Repair records a manual change to a step in one attempt. Execution.CreatedBy names the user.
 type Repair struct {
-	// HandedIn says that the result was given by hand, and no code has run.
+	// HandedIn means that the result was supplied manually, and no code ran.
 	HandedIn bool `codec:"h,omitempty"`
-	// Former are the arguments that were replaced. One that was added has no value.
+	// Former are the arguments that were replaced. An argument that was added has no value.
 	Former []Argument `codec:"a,omitempty"`
 	Note   string     `codec:"n,omitempty"`
 }
 
-// Argument is one of a step, with its position from 0.
+// Argument is an argument of a step, with its zero-based position.
 type Argument struct {
 	Index int   `codec:"i"`
 	Value Value `codec:"v"`
 }
 
-// Added tells of one in Repair.Former that the step did not have it before.
+// Added reports whether an argument in Repair.Former was absent before the repair.
 func (a Argument) Added() bool { return len(a.Value.Data) == 0 && a.Value.BlobKey == "" }

@@ -2,31 +2,34 @@ package state
 
 import "iter"
 
-// RequestKind tells the things apart that the requests table remembers.
+// RequestKind distinguishes the kinds of rows in the requests table.
 type RequestKind string
 
 const (
-	// RequestULID: the id of a request from outside.
+	// RequestULID is the ID of an external request.
 	RequestULID RequestKind = "u"
-	// RequestIdempotency: an idempotency key, scoped to a workspace.
+	// RequestIdempotency is an idempotency key, scoped to a workspace.
 	RequestIdempotency RequestKind = "k"
-	// RequestDelivery: the id that its sender gave a request to a webhook, behind the id of that webhook.
+	// RequestDelivery is a webhook's ID followed by the ID that the sender assigned to a delivery.
 	RequestDelivery RequestKind = "d"
-	// RequestUpload: an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a workspace.
+	// RequestUpload is an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a
+	// workspace.
 	RequestUpload RequestKind = "f"
-	// RequestMails: a creator (scheduler.Principal.Creator). The answer is how many mails it has wished for at the desk in the present hour.
+	// RequestMails is a creator (scheduler.Principal.Creator). The answer is the number of emails
+	// that it has requested at the desk in the current hour.
 	RequestMails RequestKind = "m"
 )
 
-// Request remembers a request from outside until it expires, so that a repeat is answered and not repeated.
+// Request records an external request until it expires, so that a retry is answered without being
+// executed again.
 type Request struct {
 	rowCommon
 	Kind      RequestKind `codec:"k"`
 	Workspace string      `codec:"w,omitempty"`
 	ID        string      `codec:"i"`
-	// Answer is the run (for a submission) or whatever else the first answer named.
+	// Answer is the run (for a submission), or whatever else the first response identified.
 	Answer string `codec:"a"`
-	// ExpiresAt is log time, milliseconds.
+	// ExpiresAt is the log time in milliseconds.
 	ExpiresAt int64 `codec:"x"`
 }
 
@@ -38,12 +41,12 @@ func (r *Request) shared(share func(*string)) {
 }
 func (r *Request) key() string { return join(string(r.Kind), r.Workspace, r.ID) }
 
-// Request reads a remembered request, nil when there is none.
+// Request returns a recorded request, or nil if there is none.
 func (v *View) Request(kind RequestKind, workspace, id string) *Request {
 	return one[*Request](v, TableRequests, "id", join(string(kind), workspace, id))
 }
 
-// ExpiredRequests walks the remembered requests, soonest expiry first.
+// ExpiredRequests walks the recorded requests, earliest expiry first.
 func (v *View) ExpiredRequests() iter.Seq[*Request] {
 	return walk[*Request](v, TableRequests, "expiry", "", "")
 }

@@ -5,20 +5,21 @@ import (
 	"strconv"
 )
 
-// The resources that nodes find by themselves.
+// The resources that nodes detect automatically.
 const (
 	ResourceMemory = "memory" // bytes
-	ResourceCPU    = "cpu"    // processors
-	ResourceGPU    = "gpu"    // handed out by number
+	ResourceCPU    = "cpu"    // CPUs
+	ResourceGPU    = "gpu"    // allocated by device number
 )
 
-// One of a resource in Amounts.
+// One is one unit of a resource in Amounts.
 const One = 1000
 
-// Amounts say how much there is, or how much is needed, of resources. They are in thousandths, so that half a GPU is a whole number.
+// Amounts are available or required quantities of resources. They are in thousandths, so that half
+// a GPU is an integer.
 type Amounts map[string]int64
 
-// AmountText is an amount of a resource as people write it: memory=8G, gpu=0.5.
+// AmountText formats an amount of a resource as users write it: memory=8G, gpu=0.5.
 func AmountText(name string, n int64) string {
 	text := strconv.FormatFloat(float64(n)/One, 'f', -1, 64)
 	if name == ResourceMemory {
@@ -27,7 +28,8 @@ func AmountText(name string, n int64) string {
 	return name + "=" + text
 }
 
-// SizeText is a number of bytes in a sentence, as pages and tables show it: 3.1 GiB.
+// SizeText formats a number of bytes for use in a sentence, as the web UI and tables show it: 3.1
+// GiB.
 func SizeText(bytes int64) string {
 	text := sizeText(bytes)
 	if unit := text[len(text)-1]; unit > '9' {
@@ -36,7 +38,7 @@ func SizeText(bytes int64) string {
 	return text + " bytes"
 }
 
-// sizeText gives three digits of a size at least.
+// sizeText formats a size with a one-letter binary unit and at most one decimal place.
 func sizeText(bytes int64) string {
 	for i, unit := range []string{"T", "G", "M", "K"} {
 		one := int64(1) << (40 - 10*i)

@@ -9,32 +9,34 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Row is one row of a table. A row that was put is never changed: copy it, change the copy, put that.
+// Row is one row of a table. A row is immutable once it has been put: to change it, put a modified
+// copy.
 type Row interface {
-	// table is the number of the row's table (tables.go).
+	// table returns the number of the row's table (tables.go).
 	table() Table
-	// key is the primary key, unique within the table and ordered bytewise as the table is meant to be walked.
+	// key returns the primary key. It is unique within the table, and its bytewise order is the
+	// table's iteration order.
 	key() string
 	common() *rowCommon
 }
 
-// sharer is a row with texts that many rows have, which are kept in memory once.
-type sharer interface {
+// interner is a row with strings that many rows have in common, which are interned to save memory.
+type interner interface {
 	shared(share func(text *string))
 }
 
-// rowCommon is what every row carries beside its own fields. Embedded in each row type.
+// rowCommon holds the fields that every row has. It is embedded in each row type.
 type rowCommon struct {
 	// share is this row's part of the state digest. Set when the row is applied or restored.
 	share uint64
-	// unknown keeps the fields that a newer version wrote and this one does not know, so that a row which this
-	// version reads, snapshots or rewrites loses nothing (rolling upgrades).
+	// unknown holds the fields written by a newer version that this version does not recognize, so
+	// that reading, snapshotting or rewriting a row loses nothing (rolling upgrades).
 	unknown map[string]any
 }
 
 func (c *rowCommon) common() *rowCommon { return c }
 
-// CodecMissingField keeps a field that this version does not know.
+// CodecMissingField preserves a field that this version does not recognize.
 func (c *rowCommon) CodecMissingField(field []byte, value any) bool {
 	if c.unknown == nil {
 		c.unknown = map[string]any{}
@@ -43,11 +45,12 @@ func (c *rowCommon) CodecMissingField(field []byte, value any) bool {
 	return true
 }
 
-// CodecMissingFields gives the kept fields back when the row is written.
+// CodecMissingFields returns the preserved fields when the row is encoded.
 func (c *rowCommon) CodecMissingFields() map[string]any { return c.unknown }
 
-// handle is the one encoding of rows, entries and snapshots: msgpack, maps with sorted keys. Times are plain
-// int64 milliseconds everywhere, so the msgpack time extension (TimeNotBuiltin) never matters.
+// handle returns the encoding of all rows, entries and snapshots: msgpack, with sorted map keys.
+// Times are plain int64 milliseconds everywhere, so the msgpack time extension (TimeNotBuiltin)
+// never matters.
 func handle() *codec.MsgpackHandle {
 	h := &codec.MsgpackHandle{WriteExt: true}
 	h.Canonical = true
@@ -68,7 +71,7 @@ func encode(v any) ([]byte, error) {
 	return out, nil
 }
 
-// Equal tells whether two rows are stored as the same bytes.
+// Equal reports whether two rows are stored as the same bytes.
 func Equal(a, b Row) bool {
 	first, err := encode(a)
 	second, other := encode(b)
@@ -82,7 +85,7 @@ func decode(data []byte, v any) error {
 	return nil
 }
 
-// share is a row's part of the digest: the XOR of all shares is the digest of the state.
+// share returns a row's part of the digest. The XOR of all shares is the digest of the state.
 func share(t Table, encoded []byte) uint64 {
 	d := xxhash.New()
 	_, _ = d.Write([]byte{byte(t)})
@@ -90,7 +93,7 @@ func share(t Table, encoded []byte) uint64 {
 	return d.Sum64()
 }
 
-// be8 and be4 write numbers so that bytewise order is numeric order (non-negative numbers only).
+// be8 and be4 encode numbers so that bytewise order is numeric order (non-negative numbers only).
 func be8(n int64) string {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], uint64(n))
@@ -103,7 +106,8 @@ func be4(n int) string {
 	return string(b[:])
 }
 
-// join builds a compound key of texts. NUL cannot occur in ids and names, so no two lists give one key.
+// join builds a compound key from strings. NUL cannot occur in IDs and names, so different lists
+// never produce the same key.
 func join(parts ...string) string {
 	n := 0
 	for _, p := range parts {

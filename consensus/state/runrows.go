@@ -7,7 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// runTables are the tables whose rows belong to a run, each with what their keys begin with. The run's own row is not here.
+// runTables lists the tables whose rows belong to a run, each with its key prefix. It excludes the
+// run's own row.
 var runTables = []struct {
 	table  Table
 	prefix func(run string) string
@@ -17,7 +18,7 @@ var runTables = []struct {
 	{TableInputs, func(run string) string { return run + "\x00" }},
 	{TableCheckpoints, func(run string) string { return run + "\x00" }},
 	{TableHistory, func(run string) string { return run + "\x00" }},
-	{TableDependencies, func(run string) string { return run + ":" }}, // keys of these begin with an execution's id
+	{TableDependencies, func(run string) string { return run + ":" }}, // from here on, keys begin with an execution ID
 	{TableStreams, func(run string) string { return run + ":" }},
 	{TableChunks, func(run string) string { return run + ":" }},
 	{TableGroups, func(run string) string { return run + ":" }},
@@ -26,7 +27,7 @@ var runTables = []struct {
 	{TablePersisted, func(run string) string { return run + ":" }},
 }
 
-// RunRows walks all rows of a run, its own last.
+// RunRows walks all rows of a run, ending with the run's own row.
 func (v *View) RunRows(run string) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for _, t := range runTables {
@@ -42,13 +43,14 @@ func (v *View) RunRows(run string) iter.Seq[Row] {
 	}
 }
 
-// EncodeRow gives the effect that puts a row.
+// EncodeRow returns the effect that puts a row.
 func EncodeRow(r Row) (Effect, error) {
 	body, err := encode(r)
 	return Effect{Table: r.table(), Row: body}, err
 }
 
-// EncodeRun gives the effects that put all rows of a run, its own last, and their digest.
+// EncodeRun returns the effects that put all rows of a run, ending with the run's own row, and
+// their digest.
 func EncodeRun(v *View, run string) (rows []Effect, digest uint64, err error) {
 	for r := range v.RunRows(run) {
 		effect, err := EncodeRow(r)
@@ -60,7 +62,7 @@ func EncodeRun(v *View, run string) (rows []Effect, digest uint64, err error) {
 	return rows, RowsDigest(rows), nil
 }
 
-// RowsDigest tells whether two lists of rows are the same.
+// RowsDigest returns a digest for comparing lists of rows.
 func RowsDigest(rows []Effect) uint64 {
 	d := xxhash.New()
 	for _, e := range rows {
@@ -80,7 +82,7 @@ func (t *Tx) Load(e Effect) error {
 	return nil
 }
 
-// NewView gives a view of nothing but these rows.
+// NewView returns a view of only the given rows.
 func NewView(rows []Effect) (*View, error) {
 	txn := newTrees()
 	for _, e := range rows {
@@ -90,18 +92,18 @@ func NewView(rows []Effect) (*View, error) {
 		}
 		txn.put(r)
 	}
-	return &View{txn: reading(txn.trees)}, nil
+	return &View{txn: newReadTxn(txn.trees)}, nil
 }
 
-// Beside gives a view of v's rows and, where v has none with the key, those of the other. It is for what reads by keys: what
-// goes through a whole table in order meets the other's rows at the end.
+// Beside returns a view of v's rows that falls back to other for keys that v does not have. It is
+// meant for lookups by key: an ordered walk of a whole table yields the rows of other last.
 func (v *View) Beside(other *View) *View {
 	both := *v
 	both.beside = other
 	return &both
 }
 
-// without leaves out what v's own tables have.
+// without filters out the rows that v's own tables contain.
 func without[T Row](v *View, t Table, rows iter.Seq[T]) iter.Seq[T] {
 	own := &View{txn: v.txn}
 	return func(yield func(T) bool) {

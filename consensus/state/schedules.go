@@ -10,124 +10,138 @@ import (
 type Schedule struct {
 	rowCommon
 	Workspace string `codec:"w"`
-	// Name within the workspace. One that a module declares has the name module/target.
+	// Name is unique within the workspace. A schedule declared by a module is named module/target.
 	Name string `codec:"n"`
 	Plan Plan   `codec:"p"`
-	// Declared by the code of its module, which alone changes it. Removed: the code does not have it any more; the row stays, so that
-	// one that comes back is paused if it was.
+	// Declared means that the module's code declares the schedule, and only that code changes it.
+	// Removed means that the code no longer declares it. The row is kept, so that a schedule that
+	// is declared again stays paused if it was.
 	Declared bool `codec:"d,omitempty"`
 	Removed  bool `codec:"rm,omitempty"`
 	Paused   bool `codec:"pa,omitempty"`
-	// Reason why it was paused, if no person did that.
+	// Reason is why it was paused, if not by a user.
 	Reason string `codec:"re,omitempty"`
-	// PausedAt is the log time of the pause, 0 for none or an older one; PausedBy names the person who has paused it.
+	// PausedAt is the log time of the pause, or 0 for none or an older one. PausedBy is the user
+	// who paused it.
 	PausedAt int64  `codec:"pt,omitempty"`
 	PausedBy string `codec:"pb,omitempty"`
-	// CreatedAt is log time, milliseconds.
+	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
-	// Due is the next due time that is to be decided, 0 = none, and Local its local time (cron.Timetable.Local).
+	// Due is the next due time to be decided, or 0 for none. Local is its local time
+	// (cron.Timetable.Local).
 	Due   int64  `codec:"t,omitempty"`
 	Local string `codec:"l,omitempty"`
-	// Waiting are due times whose runs start one after the other, each when nothing of the runs before is alive.
+	// Waiting are due times whose runs start sequentially, each once no process of the previous
+	// runs is alive.
 	Waiting []int64 `codec:"wt,omitempty"`
-	// Runs are those that were started and may not be over.
+	// Runs are the started runs that may not have finished.
 	Runs []string `codec:"r,omitempty"`
-	// Past are the latest outcomes of due times, the newest last.
+	// Past are the outcomes of the latest due times, newest last.
 	Past []Outcome `codec:"o,omitempty"`
-	// Started is how many values of a backfill have got a run. Numbers are the indexes of those that Runs have, Failed of those of which the run
-	// has failed, and Waiting of those that get another run.
+	// Started is the number of values of a backfill for which a run has been started. Numbers are
+	// the indexes of the values in Runs, Failed the indexes of those whose run failed, and Waiting
+	// the indexes of those that are to be run again.
 	Started int   `codec:"b,omitempty"`
 	Numbers []int `codec:"i,omitempty"`
 	Failed  []int `codec:"f,omitempty"`
 }
 
-// Plan says what a schedule starts and when. The names of the fields are those in which requests of the scheduler carry them: they stay.
+// Plan defines what a schedule starts and when. The field names are part of the wire format of
+// scheduler requests and must not change.
 type Plan struct {
 	Module    string  `codec:",omitempty"`
 	Target    string  `codec:",omitempty"`
 	Arguments []Value `codec:",omitempty"`
-	// Requires replace the tags with which the workflow is registered, if there are any.
+	// Requires, if not empty, replaces the tags with which the workflow is registered.
 	Requires Tags `codec:",omitempty"`
-	// Cron or Every, milliseconds, say when. Zone is a name of the time zone database, "" = UTC.
+	// Cron or Every (in milliseconds) sets the due times. Zone is a name in the time zone database;
+	// "" = UTC.
 	Cron  string `codec:",omitempty"`
 	Every int64  `codec:",omitempty"`
 	Zone  string `codec:",omitempty"`
-	// Overlap says what happens if the run before is not over.
+	// Overlap determines what happens if the previous run has not finished.
 	Overlap Overlap `codec:",omitempty"`
-	// CatchUp is how old, in milliseconds, the latest missed time may be to be made up for; CatchUpAll makes up for each.
+	// CatchUp is the maximum age, in milliseconds, at which the latest missed time is still run.
+	// CatchUpAll runs every missed time.
 	CatchUp int64 `codec:",omitempty"`
-	// Jitter spreads schedules: each starts later than it is due by a time of its own below this, milliseconds.
+	// Jitter spreads out schedules: each starts after its due time by its own offset, which is less
+	// than Jitter milliseconds.
 	Jitter int64 `codec:",omitempty"`
-	// Each makes the schedule a backfill: it starts a run for each value instead of for each due time.
+	// Each makes the schedule a backfill: it starts a run for each value instead of for each due
+	// time.
 	Each *Each `codec:",omitempty"`
-	// Priority replaces that with which the workflow is registered, nil = it does not.
+	// Priority, if not nil, overrides the priority with which the workflow is registered.
 	Priority *int `codec:",omitempty"`
-	// Labels of its runs.
+	// Labels are applied to its runs.
 	Labels Labels `codec:",omitempty"`
-	// Calendar names the one whose working days it runs on, and FreeDay says what becomes of other due times (cron.Skip, if "").
+	// Calendar names the calendar on whose working days it runs. FreeDay determines what happens to
+	// other due times (cron.Skip if "").
 	Calendar string `codec:",omitempty"`
 	FreeDay  string `codec:",omitempty"`
 }
 
-// Each says what a backfill starts. The names of the fields stay, as in Plan.
+// Each defines what a backfill starts. As in Plan, the field names must not change.
 type Each struct {
-	// Name and Index are those of the argument that gets the values, which are JSON texts.
+	// Name and Index identify the argument that receives the values, which are JSON-encoded.
 	Name   string
 	Index  int
 	Values []string
-	// AtMost is how many of the runs there are at once.
+	// AtMost is the maximum number of concurrent runs.
 	AtMost int
 }
 
-// CatchUpAll is the CatchUp that makes up for each missed time.
+// CatchUpAll is the CatchUp that runs every missed time.
 const CatchUpAll = -1
 
-// Overlap says what happens at a due time if the run before is not over: one of the texts below, which are for ever.
+// Overlap determines what happens at a due time if the previous run has not finished. It is one of
+// the strings below, which must never change.
 type Overlap = string
 
 const (
-	// OverlapSkip: no run is started.
+	// OverlapSkip starts no run.
 	OverlapSkip Overlap = "skip"
-	// OverlapQueue: the run starts when nothing of those before is alive.
+	// OverlapQueue starts the run once no process of the previous runs is alive.
 	OverlapQueue Overlap = "queue"
-	// OverlapCancel: the run before is cancelled, and the new one starts when nothing of that is alive.
+	// OverlapCancel cancels the previous run, and starts the new one once none of its processes is
+	// alive.
 	OverlapCancel Overlap = "cancel"
-	// OverlapAllow: the run starts beside it.
+	// OverlapAllow starts the run concurrently with the previous one.
 	OverlapAllow Overlap = "allow"
 )
 
-// Outcome of a due time: a run, or the reason why there is none.
+// Outcome is the result of a due time: a run, or the reason why none was started.
 type Outcome struct {
-	// At is the due time. If Before is set, the same holds for all due times from At on that come before it.
+	// At is the due time. If Before is set, the outcome applies to all due times in [At, Before).
 	At      int64  `codec:"a"`
 	Before  int64  `codec:"b,omitempty"`
 	Run     string `codec:"r,omitempty"`
 	Skipped string `codec:"s,omitempty"`
-	// DecidedAt is log time, milliseconds.
+	// DecidedAt is the log time in milliseconds.
 	DecidedAt int64 `codec:"d"`
 }
 
-// MaxWaiting bounds Waiting: the due times behind are decided when there is room.
+// MaxWaiting bounds the length of Waiting. Later due times are decided when there is room.
 const MaxWaiting = 100
 
 func (*Schedule) table() Table  { return TableSchedules }
 func (s *Schedule) key() string { return join(s.Workspace, s.Name) }
 
-// Active tells whether it starts runs.
+// Active reports whether the schedule starts runs.
 func (s *Schedule) Active() bool { return !s.Paused && !s.Removed }
 
-// Startable tells whether a backfill may start a run now.
+// Startable reports whether a backfill may start a run now.
 func (s *Schedule) Startable() bool {
 	e := s.Plan.Each
 	return e != nil && s.Active() && len(s.Runs) < e.AtMost && (len(s.Waiting) > 0 || s.Started < len(e.Values))
 }
 
-// waits tells whether a run is to start when others are over, or the end of runs is to be noted.
+// waits reports whether a run is to start once others have finished, or the end of runs is to be
+// recorded.
 func (s *Schedule) waits() bool {
 	return s.Active() && len(s.Waiting) > 0 || s.Startable() || s.Plan.Each != nil && len(s.Runs) > 0
 }
 
-// Delay is by how much it starts runs later than they are due, milliseconds.
+// Delay returns how long after their due time the schedule starts runs, in milliseconds.
 func (s *Schedule) Delay() int64 {
 	if s.Plan.Jitter <= 0 {
 		return 0
@@ -135,7 +149,7 @@ func (s *Schedule) Delay() int64 {
 	return int64(xxhash.Sum64String(s.key()) % uint64(s.Plan.Jitter))
 }
 
-// Schedule reads one, nil when there is none.
+// Schedule returns the named schedule, or nil if there is none.
 func (v *View) Schedule(workspace, name string) *Schedule {
 	return one[*Schedule](v, TableSchedules, "id", join(workspace, name))
 }
@@ -155,26 +169,27 @@ func (v *View) DeclaredSchedules(workspace, module string) iter.Seq[*Schedule] {
 	return walk[*Schedule](v, TableSchedules, "id", join(workspace)+module+"/", "")
 }
 
-// NextSchedule is the one that starts a run next, nil when there is none.
+// NextSchedule returns the schedule that starts a run next, or nil if there is none.
 func (v *View) NextSchedule() *Schedule { return first[*Schedule](v, TableSchedules, "due", "") }
 
-// WaitingSchedules walks those with due times that wait for the end of runs.
+// WaitingSchedules walks the schedules with due times that are waiting for runs to finish.
 func (v *View) WaitingSchedules() iter.Seq[*Schedule] {
 	return walk[*Schedule](v, TableSchedules, "waiting", "", "")
 }
 
-// Release says which versions of a module's manifest there were, so that the newest one sets the module's schedules.
+// Release records the versions of a module's manifest, so that the newest one sets the module's
+// schedules.
 type Release struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
-	// Versions are hashes of manifests, the one that was introduced last at the end.
+	// Versions are hashes of manifests, with the most recently introduced last.
 	Versions []string `codec:"v"`
-	// Nodes say what each node has registered last, the latest registration at the end.
+	// Nodes records what each node last registered, with the latest registration last.
 	Nodes []NodeRelease `codec:"n,omitempty"`
 }
 
-// NodeRelease is the version that a node has registered last.
+// NodeRelease is the version that a node last registered.
 type NodeRelease struct {
 	Node    string `codec:"n"`
 	Version string `codec:"v"`
@@ -183,12 +198,12 @@ type NodeRelease struct {
 func (*Release) table() Table  { return TableReleases }
 func (r *Release) key() string { return join(r.Workspace, r.Module) }
 
-// Release reads that of a module, nil when there is none.
+// Release returns the release of a module, or nil if there is none.
 func (v *View) Release(workspace, module string) *Release {
 	return one[*Release](v, TableReleases, "id", join(workspace, module))
 }
 
-// Releases walks those of a workspace.
+// Releases walks the releases of a workspace.
 func (v *View) Releases(workspace string) iter.Seq[*Release] {
 	return walk[*Release](v, TableReleases, "id", join(workspace), "")
 }

@@ -6,16 +6,18 @@ import (
 	"strings"
 )
 
-// Baseline is the schema number of every format that Introduced does not name: what commit 4ed3e10 knows.
+// Baseline is the schema number of every format not listed in Introduced, that is, those supported
+// by commit 4ed3e10.
 const Baseline = 1
 
 // Released is the highest schema number that a commit in .ci/baseline supports. A node that reports
 // this number understands exactly the formats it had then, so a new format needs a higher one.
 const Released = 2
 
-// Introduced says which schema number introduced what. It is the one table of formats that older versions of the program do
-// not understand. The leader writes such a format only when the committed schema number allows it, and it raises that
-// number when every node supports it (scheduler/schema.go). Rows are for ever.
+// Introduced lists the schema number that introduced each format. It is the only table of formats
+// that older versions of the program do not support. The leader writes such a format only if the
+// committed schema number allows it, and raises that number once every node supports it
+// (scheduler/schema.go). Rows are permanent.
 var Introduced = Formats{
 	// A table: {Schema: 3, Release: "0.2.0", What: "alerts", Table: TableAlerts},
 	// A request: {Schema: 3, Release: "0.2.0", What: "muting a workflow's alerts", Request: "mute_alerts"},
@@ -35,7 +37,7 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "note_refusal"},
 	{Schema: 2, Release: "0.1.0", What: "a file as an argument", Request: "keep_upload"},
 	{Schema: 2, Release: "0.1.0", What: "a trigger", Table: TableTriggers},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Table: TableArrivals},
+	{Schema: 2, Release: "0.1.0", What: "a trigger", Table: TableTriggerEvents},
 	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "pause_trigger"},
 	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "forget_trigger"},
 	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "note_trouble"},
@@ -85,27 +87,30 @@ var Introduced = Formats{
 	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
 }
 
-// Format is something that nodes write into the log or send to each other, and that older ones do not understand.
+// Format is something that nodes write to the log or send to each other, and that older versions do
+// not support.
 type Format struct {
-	// Schema is the number that allows the format, and Release the first released version that understands it.
+	// Schema is the number that allows the format, and Release the first released version that
+	// supports it.
 	Schema  int
 	Release string
-	// What the format is for, as the subject of a sentence that people read.
+	// What describes the format's purpose, as the subject of a user-facing sentence.
 	What string
-	// Table or Request (by its name in the scheduler's table) is new. If Field names a field of their Go type, or of one in it
-	// (Plan.Labels, also through lists), only rows and requests that set it need the schema number.
+	// Table or Request (by its name in the scheduler's table) is what is new. If Field names a
+	// field of its Go type, or a nested field (Plan.Labels, also through slices), only rows and
+	// requests that set the field need the schema number.
 	Table   Table
 	Request string
 	Field   string
 }
 
-// Formats is a table like Introduced. Tests make others, to be a version that does not exist yet.
+// Formats is a table like Introduced. Tests build others to simulate future versions.
 type Formats []Format
 
-// Supports is the highest schema number that a program with these formats understands.
+// Supports returns the highest schema number that a program with these formats supports.
 func (f Formats) Supports() int { return f.latest().Schema }
 
-// latest is a format of the highest schema number.
+// latest returns a format with the highest schema number.
 func (f Formats) latest() Format {
 	latest := Format{Schema: Baseline}
 	for _, format := range f {
@@ -116,7 +121,7 @@ func (f Formats) latest() Format {
 	return latest
 }
 
-// Release is the first released version that understands a schema number; "" for the baseline.
+// Release returns the first released version that supports a schema number, or "" for the baseline.
 func (f Formats) Release(schema int) string {
 	for _, format := range f {
 		if format.Schema == schema {
@@ -126,12 +131,12 @@ func (f Formats) Release(schema int) string {
 	return ""
 }
 
-// OfRequest gives the format of the highest schema number that a request uses.
+// OfRequest returns the format with the highest schema number that a request uses.
 func (f Formats) OfRequest(name string, request any) Format {
 	return f.used(request, func(format Format) bool { return format.Request == name && name != "" })
 }
 
-// ofRow gives the format of the highest schema number that a row uses.
+// ofRow returns the format with the highest schema number that a row uses.
 func (f Formats) ofRow(row Row) Format {
 	return f.used(row, func(format Format) bool { return format.Table == row.table() })
 }
@@ -147,7 +152,7 @@ func (f Formats) used(value any, concerns func(Format) bool) Format {
 	return uses
 }
 
-// isSet tells whether a value has the field at the end of a path. In a list, one element is enough.
+// isSet reports whether the field of v at path is nonzero. In a slice, one element is enough.
 func isSet(v reflect.Value, path string) bool {
 	switch {
 	case path == "":
@@ -166,15 +171,17 @@ func isSet(v reflect.Value, path string) bool {
 	return isSet(v.FieldByName(name), rest)
 }
 
-// NotYet undoes a decision that would write a format before the committed schema number allows it.
+// NotYet is the error that rolls back a decision that would write a format before the committed
+// schema number allows it.
 type NotYet struct{ Format }
 
 func (n *NotYet) Error() string { return fmt.Sprintf("%s needs schema %d", n.What, n.Schema) }
 
-// Schema is the committed schema number: newer formats may not be written yet.
+// Schema returns the committed schema number. Newer formats may not be written yet.
 func (v *View) Schema() int { return int(v.Setting(SettingSchema, Baseline)) }
 
-// SchemaRelease is the first released version that understands the committed schema number; "" for the baseline.
+// SchemaRelease returns the first released version that supports the committed schema number, or ""
+// for the baseline.
 func (v *View) SchemaRelease() string {
 	if s := one[*Setting](v, TableSettings, "id", SettingSchema); s != nil {
 		return s.Release
@@ -182,10 +189,11 @@ func (v *View) SchemaRelease() string {
 	return ""
 }
 
-// TooOld stops a node whose program does not understand what its mesh writes. Nothing was changed: the node goes on where it
-// stopped once the program has been upgraded.
+// TooOld is the error that stops a node whose version cannot read what its mesh writes. Nothing was
+// changed: once upgraded, the node resumes where it stopped.
 type TooOld struct {
-	// Reason is what the program does not understand, Release the version that does ("" when it is not known).
+	// Reason describes what this version cannot read. Release is the version that can, or "" if
+	// unknown.
 	Reason, Release string
 }
 
@@ -197,8 +205,9 @@ func (t *TooOld) Error() string {
 	return fmt.Sprintf("this program is too old for its mesh: %s. The node stopped before it changed anything: install %s and start it again", t.Reason, install)
 }
 
-// understands refuses the row that says that the mesh uses a schema number which these formats do not reach.
-func (f Formats) understands(row Row) error {
+// checkSchema returns a TooOld error if row sets the mesh's schema number higher than these formats
+// support.
+func (f Formats) checkSchema(row Row) error {
 	s, ok := row.(*Setting)
 	if !ok || s.Name != SettingSchema || int(s.Value) <= f.Supports() {
 		return nil

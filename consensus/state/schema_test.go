@@ -69,7 +69,8 @@ func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 	})
 }
 
-// TestOlderVersionStopsBeforeTheNewFormats: it changes nothing, and goes on where it stopped once it has been upgraded.
+// TestOlderVersionStopsBeforeTheNewFormats: it changes nothing, and goes on where it stopped once
+// it has been upgraded.
 func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	t.Parallel()
 	now, old := NewWith(later), NewWith(later[:1])

@@ -5,22 +5,24 @@ import (
 	"fmt"
 )
 
-// Scratch is a private clone of a committed state on which a batch of decisions is tried. It is used by one
-// goroutine; the state that it was taken from is never touched.
+// Scratch is a private clone of a committed state on which a batch of decisions is tried. It is
+// used by one goroutine, and never modifies the state that it was cloned from.
 type Scratch struct {
 	txn     *txn
 	packed  *packIndex
 	formats Formats
 	base    uint64
 	effects []Effect
-	// at is where each row's effect stands in effects, so that a row that is put twice is in the entry once.
+	// at is the index of each row's effect in effects, so that a row that is put twice appears in
+	// the entry once.
 	at map[rowID]int
-	// born are the rows that the base did not have: deleting one leaves no effect at all.
+	// born holds the rows that are not in the base state. Deleting one leaves no effect at all.
 	born  map[rowID]bool
 	bytes int
 }
 
-// ErrBatchFull undoes a decision that would fit an entry of its own but not this one any more.
+// ErrBatchFull rolls back a decision that would fit in an entry of its own, but not in the current
+// one.
 var ErrBatchFull = errors.New("the batch is full")
 
 type rowID struct {
@@ -32,22 +34,22 @@ type rowID struct {
 func (s *Store) Scratch() *Scratch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	scratch := &Scratch{txn: writing(s.trees), packed: s.packed, formats: s.formats, at: map[rowID]int{}, born: map[rowID]bool{}}
+	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, at: map[rowID]int{}, born: map[rowID]bool{}}
 	scratch.base = scratch.View().Index()
 	return scratch
 }
 
-// View reads the scratch: the committed state with the accepted decisions so far. It goes along with further ones, but a walk
-// through rows that has begun does not meet them.
+// View returns a view of the committed state plus the decisions accepted so far. It also reflects
+// later decisions, except in a walk that has already begun.
 func (s *Scratch) View() *View { return &View{txn: s.txn, packed: s.packed} }
 
-// Bytes is about the size of the entry so far.
+// Bytes returns the approximate size of the entry so far.
 func (s *Scratch) Bytes() int { return s.bytes }
 
-// Empty tells whether nothing has changed.
+// Empty reports whether nothing has changed.
 func (s *Scratch) Empty() bool { return len(s.effects) == 0 }
 
-// Entry gives the accepted decisions as one entry with the given log time.
+// Entry returns the accepted decisions as one entry with the given log time.
 func (s *Scratch) Entry(now int64) *Entry {
 	e := &Entry{Base: s.base, Time: now}
 	for _, effect := range s.effects {
@@ -58,8 +60,8 @@ func (s *Scratch) Entry(now int64) *Entry {
 	return e
 }
 
-// Try runs one decision: kept when it returns nil, undone without trace when it returns an error or panics (the panic is passed on as
-// a *Panic).
+// Try runs one decision. Its changes are kept if it returns nil, and rolled back if it returns an
+// error or panics. A panic is returned as a *Panic.
 func (s *Scratch) Try(decide func(*Tx) error) error {
 	s.txn.begin()
 	err := Contain(func() error { return s.try(decide) })
@@ -114,7 +116,7 @@ func (s *Scratch) allowed() error {
 	return nil
 }
 
-// Formats are those that this program understands beyond the baseline.
+// Formats returns the formats that this program supports beyond the baseline.
 func (s *Scratch) Formats() Formats { return s.formats }
 
 func (s *Scratch) add(effects []idEffect) {
@@ -126,7 +128,7 @@ func (s *Scratch) add(effects []idEffect) {
 			s.effects = append(s.effects, Effect{})
 		}
 		if len(e.Row) == 0 && s.born[e.id] {
-			e.Effect = Effect{} // made and unmade within the batch
+			e.Effect = Effect{} // created and deleted within the batch
 		}
 		s.bytes += e.Size() - s.effects[i].Size()
 		s.effects[i] = e.Effect
@@ -143,7 +145,7 @@ func effectsOf(changes []change) ([]idEffect, error) {
 	out := make([]idEffect, 0, len(changes))
 	for _, c := range changes {
 		if c.before == nil && c.after == nil {
-			continue // it was changed once more later, or made and unmade
+			continue // changed again later, or created and deleted
 		}
 		if c.after == nil {
 			old := c.before
@@ -160,14 +162,14 @@ func effectsOf(changes []change) ([]idEffect, error) {
 	return out, nil
 }
 
-// TooLarge refuses a decision whose effects would not fit an entry.
+// TooLarge is the error for a decision whose effects would not fit in an entry.
 type TooLarge struct{ Bytes int }
 
 func (t *TooLarge) Error() string {
 	return fmt.Sprintf("the change takes %d bytes, the limit of one is %d", t.Bytes, MaxEntry)
 }
 
-// Tx is one decision being made: reads see its own writes.
+// Tx is the transaction of one decision. Reads see its own writes.
 type Tx struct{ View }
 
 // Put writes a row. The row must not be changed afterwards.
@@ -178,7 +180,7 @@ func (t *Tx) Put(r Row) {
 	t.txn.put(r)
 }
 
-// Delete removes a row that is there.
+// Delete removes a row, which must exist.
 func (t *Tx) Delete(r Row) {
 	if !t.txn.remove(r) {
 		panic(fmt.Sprintf("delete %v: row not found", r.table()))

@@ -2,41 +2,45 @@ package state
 
 import "iter"
 
-// Setting is one replicated setting of the whole mesh.
+// Setting is one replicated, mesh-wide setting.
 type Setting struct {
 	rowCommon
 	Name  string `codec:"n"`
 	Value int64  `codec:"v"`
-	// Release is the first released version that understands the Value of SettingSchema.
+	// Release is the first released version that supports the Value of SettingSchema.
 	Release string `codec:"r,omitempty"`
 }
 
 func (*Setting) table() Table  { return TableSettings }
 func (s *Setting) key() string { return s.Name }
 
-// Names of settings; values are whole numbers.
+// Names of settings. The values are integers.
 const (
 	// SettingSchema is the committed schema number (schema.go). Only the leader raises it.
 	SettingSchema = "schema"
-	// SettingVoters is the number of voting nodes aimed at.
+	// SettingVoters is the desired number of voting nodes.
 	SettingVoters = "voters"
-	// SettingShortLease and SettingLease are how long an execution may be without contact, milliseconds: the first if another attempt
-	// follows its loss, the second otherwise.
+	// SettingShortLease and SettingLease are how long an execution may be out of contact, in
+	// milliseconds. The short lease applies if another attempt follows the execution's loss, and
+	// the other one otherwise.
 	SettingShortLease = "short_lease_ms"
 	SettingLease      = "lease_ms"
-	// SettingArchiveAfter is how long what is over stays in the tables before it is packed, milliseconds of log time.
+	// SettingArchiveAfter is how long finished work stays in the tables before it is packed, in
+	// milliseconds of log time.
 	SettingArchiveAfter = "pack_after_ms"
-	// SettingKeepAge, SettingKeepRuns and SettingKeepBytes bound what is kept of packed runs of each workspace: milliseconds since
-	// they ended, how many, and the bytes of their packs. May be scoped.
+	// SettingKeepAge, SettingKeepRuns and SettingKeepBytes limit the retention of each workspace's
+	// packed runs: by milliseconds since they ended, by count, and by the size of their packs in
+	// bytes. They may be scoped.
 	SettingKeepAge   = "keep_ms"
 	SettingKeepRuns  = "keep_runs"
 	SettingKeepBytes = "keep_bytes"
-	// SettingPaused is 1 while nothing is started in the whole mesh: from the moment at which it was recovered or restored until a
-	// person resumes it.
+	// SettingPaused is 1 while nothing is started anywhere in the mesh, from when it is recovered
+	// or restored until an operator resumes it.
 	SettingPaused = "paused"
 )
 
-// Scoped names a setting for one workspace, or for one of its workflows (module/target).
+// Scoped returns the name of a setting scoped to one workspace, or to one of its workflows
+// (module/target).
 func Scoped(name, workspace, workflow string) string {
 	if workflow != "" {
 		workspace += " " + workflow
@@ -44,8 +48,9 @@ func Scoped(name, workspace, workflow string) string {
 	return name + " " + workspace
 }
 
-// ScopedSetting reads a setting as it holds for a workflow of a workspace, "" for the workspace itself: its own, else that of the
-// workspace, else that of the mesh, else fallback.
+// ScopedSetting returns the effective value of a setting for a workflow, or for the workspace
+// itself if workflow is "". It uses the workflow's value, else the workspace's, else the mesh's,
+// else fallback.
 func (v *View) ScopedSetting(name, workspace, workflow string, fallback int64) int64 {
 	of := v.Setting(Scoped(name, workspace, ""), v.Setting(name, fallback))
 	if workflow == "" {
@@ -54,15 +59,15 @@ func (v *View) ScopedSetting(name, workspace, workflow string, fallback int64) i
 	return v.Setting(Scoped(name, workspace, workflow), of)
 }
 
-// Paused tells whether the whole mesh is paused.
+// Paused reports whether the whole mesh is paused.
 func (v *View) Paused() bool { return v.Setting(SettingPaused, 0) != 0 }
 
-// SettingsOf walks the settings whose names begin with the text.
+// SettingsOf walks the settings whose names begin with prefix.
 func (v *View) SettingsOf(prefix string) iter.Seq[*Setting] {
 	return walk[*Setting](v, TableSettings, "id", prefix, "")
 }
 
-// Setting reads a setting, or fallback where it was never set.
+// Setting returns the value of a setting, or fallback if it has never been set.
 func (v *View) Setting(name string, fallback int64) int64 {
 	if s := one[*Setting](v, TableSettings, "id", name); s != nil {
 		return s.Value

@@ -19,27 +19,28 @@ import (
 //	footer:   0 | digest (8, LE) | number of records (8, LE) | crc64/ECMA of all bytes before it (8, LE)
 const snapshotMagic = "CFXSNAP1"
 
-// ErrDamaged means that a snapshot's bytes are not those that were written.
+// ErrDamaged means that a snapshot's bytes differ from those that were written.
 var ErrDamaged = errors.New("snapshot is damaged")
 
-// crcTable is built once and only read.
+// crcTable is read-only after initialization.
 var crcTable = crc64.MakeTable(crc64.ECMA)
 
-// Frozen is the state at one index, to be written whenever there is time: taking it copies a pointer.
+// Frozen is the state at one index, which can be written out later. Creating one only copies a
+// pointer.
 type Frozen struct {
 	trees  []*tree
 	digest uint64
 }
 
-// Freeze takes the state as it is now.
+// Freeze captures the current state.
 func (s *Store) Freeze() *Frozen {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return &Frozen{trees: s.trees, digest: s.digest}
 }
 
-// View reads it.
-func (f *Frozen) View() *View { return &View{txn: reading(f.trees)} }
+// View returns a view of the frozen state.
+func (f *Frozen) View() *View { return &View{txn: newReadTxn(f.trees)} }
 
 // WriteTo writes the snapshot.
 func (f *Frozen) WriteTo(w io.Writer) (int64, error) {
@@ -74,7 +75,8 @@ func (f *Frozen) WriteTo(w io.Writer) (int64, error) {
 	return out.n + 8, buf.Flush()
 }
 
-// recordWriter gives a function that writes one row; what it needs for that it makes once.
+// recordWriter returns a function that writes one row, reusing its buffer and encoder between
+// calls.
 func recordWriter(w io.Writer) func(Table, Row) error {
 	var record bytes.Buffer
 	encoder, head := codec.NewEncoder(&record, msgpack), make([]byte, 13)
@@ -93,7 +95,7 @@ func recordWriter(w io.Writer) func(Table, Row) error {
 	}
 }
 
-// Restore replaces the whole state by a snapshot. On an error the state is as it was.
+// Restore replaces the whole state with a snapshot. On error the state is unchanged.
 func (s *Store) Restore(r io.Reader) error {
 	sum := crc64.New(crcTable)
 	src := bufio.NewReaderSize(r, 1<<16)
@@ -118,15 +120,15 @@ func (s *Store) Restore(r io.Reader) error {
 	return nil
 }
 
-// replace takes over a whole state.
+// replace installs a complete new state.
 func (s *Store) replace(txn *txn, digest uint64) {
 	packed := indexPacks(txn)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.trees, s.digest, s.packed = txn.trees, digest, packed
-	index := (&View{txn: reading(s.trees)}).Index()
+	index := (&View{txn: newReadTxn(s.trees)}).Index()
 	s.digests.startAt(index, digest)
-	s.watches.forget(index)
+	s.watches.reset(index)
 	close(s.advanced)
 	s.advanced = make(chan struct{})
 }
@@ -134,7 +136,7 @@ func (s *Store) replace(txn *txn, digest uint64) {
 func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 	var digest, records uint64
 	var head [17]byte
-	put, end := loading(txn)
+	put, end := startLoader(txn)
 	defer end()
 	for {
 		if _, err := io.ReadFull(in, head[:1]); err != nil {
@@ -156,7 +158,7 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 		}
 		row, err := effect.row()
 		if err == nil {
-			err = s.formats.understands(row)
+			err = s.formats.checkSchema(row)
 		}
 		if err != nil {
 			return 0, err
@@ -175,9 +177,9 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 	return digest, nil
 }
 
-// loading puts rows into the trees while the caller decodes the next ones: both take about half of the time of a restore. All
-// rows are in their trees when end returns.
-func loading(txn *txn) (put func(Row), end func()) {
+// startLoader inserts rows into the trees while the caller decodes the next ones; each takes about
+// half the time of a restore. All rows have been inserted when end returns.
+func startLoader(txn *txn) (put func(Row), end func()) {
 	const batch = 512
 	batches, done := make(chan []Row, 4), make(chan struct{})
 	go func() {

@@ -2,17 +2,18 @@ package state
 
 import "iter"
 
-// TargetType is what a target was declared as.
+// TargetType is the declared kind of a target.
 type TargetType string
 
 const (
 	// TypeTask can be called from other targets only.
 	TypeTask TargetType = "task"
-	// TypeWorkflow can start a run from outside too.
+	// TypeWorkflow can also be started externally, as a run.
 	TypeWorkflow TargetType = "workflow"
 )
 
-// Step is one call of a target within a run. Only a repair changes it; what varies is in its executions.
+// Step is one call of a target within a run. Only a repair changes it; its mutable state is in its
+// executions.
 type Step struct {
 	rowCommon
 	Run    string     `codec:"r"`
@@ -22,52 +23,65 @@ type Step struct {
 	Type   TargetType `codec:"y"`
 	// Parent is the execution that made the call, "" for a root step.
 	Parent string `codec:"p,omitempty"`
-	// Request is the number of the call among the requests of its parent. (Parent, Request) is the step's cause: a
-	// request that is repeated after a lost answer is recognised by it.
+	// Request is the number of the call among its parent's requests. (Parent, Request) is the
+	// step's cause, by which a request that is retried after a lost response is detected.
 	Request   int64   `codec:"q,omitempty"`
 	Group     *int    `codec:"g,omitempty"`
 	Arguments []Value `codec:"a,omitempty"`
-	// WaitFor are the indexes of the arguments whose handles must be final before an attempt starts.
+	// WaitFor are the indexes of the arguments whose handles must be final before an attempt
+	// starts.
 	WaitFor []int `codec:"wf,omitempty"`
-	// Delay before the start and Timeout of each attempt, milliseconds; 0 = none.
+	// Delay is the delay before the start, and Timeout the timeout of each attempt, both in
+	// milliseconds; 0 = none.
 	Delay   int64 `codec:"d,omitempty"`
 	Timeout int64 `codec:"o,omitempty"`
-	// Retries says how often a failed attempt is followed by another; nil = never.
+	// Retries is the retry policy for failed attempts; nil = no retries.
 	Retries   *Retries `codec:"b,omitempty"`
 	CreatedAt int64    `codec:"c"`
-	// DeferKey is what calls have in common of which only the last is made, "" when it is not deferred.
+	// DeferKey identifies a group of calls of which only the last is made. It is "" if the call is
+	// not deferred.
 	DeferKey string `codec:"dk,omitempty"`
-	// Cache says which earlier calls may stand in for this one, nil = none. CacheKey is what it has in common with them.
+	// Cache determines which earlier calls may be reused for this one; nil = none. CacheKey is the
+	// key that it shares with them.
 	Cache    *Cache `codec:"ca,omitempty"`
 	CacheKey string `codec:"ck,omitempty"`
-	// Requires are its own tags: each replaces the run's of that name, an empty list removes it.
+	// Requires are the step's own tags. Each replaces the run's tag of that name, and an empty list
+	// removes it.
 	Requires Tags `codec:"rq,omitempty"`
-	// MemoKey finds it for later calls within the run, "" when it is not memoised.
+	// MemoKey identifies the step for later calls within the run. It is "" if the step is not
+	// memoised.
 	MemoKey string `codec:"mk,omitempty"`
-	// Alias is what MemoKey would be with the canonical keys of the arguments; "" if they have none.
+	// Alias is what MemoKey would be with the canonical keys of the arguments; "" if they have
+	// none.
 	Alias string `codec:"al,omitempty"`
-	// Recurrent: the value null is followed by another attempt, after the delay.
+	// Recurrent means that a null value is followed by another attempt, after the delay.
 	Recurrent bool `codec:"rc,omitempty"`
-	// Durable: an attempt that is lost with its node or process is followed by another that finds the steps that it has made. A
-	// durable run has this for whatever its steps call.
+	// Durable means that an attempt that is lost with its node or process is followed by another,
+	// which reuses the steps that it created. In a durable run this applies to everything that its
+	// steps call.
 	Durable bool `codec:"du,omitempty"`
-	// Once: an attempt that is lost is followed by no other, neither because its run is durable nor as a retry.
+	// Once means that a lost attempt is never followed by another, neither because its run is
+	// durable nor as a retry.
 	Once bool `codec:"on,omitempty"`
-	// Memo: the run that this call of a workflow becomes is memoised.
+	// Memo means that the run created by this call of a workflow is memoised.
 	Memo bool `codec:"mo,omitempty"`
-	// Lease that its executions are to have once they have run for a while, milliseconds; 0 = as the mesh has it.
+	// Lease is the lease that its executions get once they have run for a while, in milliseconds; 0
+	// = the mesh's setting.
 	Lease int64 `codec:"ls,omitempty"`
-	// Items is how many calls of the target each execution makes, one after the other; 0 = an ordinary call.
+	// Items is the number of sequential calls of the target that each execution makes; 0 = an
+	// ordinary call.
 	Items int `codec:"it,omitempty"`
-	// Streams is how its streams are written if its code does not say it: JSON of the Python package, "" if the call did not say it either.
+	// Streams holds the options for writing its streams if its code specifies none, as JSON from
+	// the Python package. It is "" if the call specified none either.
 	Streams string `codec:"sm,omitempty"`
-	// Edited says that a person has replaced arguments, so annotations say what they become.
+	// Edited means that a user has replaced arguments, so annotations determine what they are
+	// converted to.
 	Edited bool `codec:"~e,omitempty"`
-	// Item is set if the step stands for an item of a map that was in a batch before.
+	// Item is set if the step represents an item of a map that was previously in a batch.
 	Item *Item `codec:"~i,omitempty"`
 }
 
-// Item says where an item of a map was called first.
+// Item records where an item of a map was first called.
 type Item struct {
 	// Batch is the number of the batch's step.
 	Batch int `codec:"b"`
@@ -75,24 +89,27 @@ type Item struct {
 	Index int `codec:"i"`
 }
 
-// Cache of a step, as it was configured.
+// Cache is the cache configuration of a step.
 type Cache struct {
-	// All arguments count, or those with the indexes Params, in that order.
+	// The key covers all arguments if All is set, and otherwise those at the indexes in Params, in
+	// that order.
 	All    bool  `codec:"a,omitempty"`
 	Params []int `codec:"p,omitempty"`
-	// MaxAge of a value in milliseconds since it was recorded, nil = any age.
+	// MaxAge is the maximum age of a value in milliseconds since it was recorded; nil = no limit.
 	MaxAge *int64 `codec:"m,omitempty"`
-	// Namespace that calls share, "" = the target; Version tells their results apart.
+	// Namespace is the namespace that calls share; "" = the target. Version distinguishes their
+	// results.
 	Namespace string `codec:"n,omitempty"`
 	Version   string `codec:"v,omitempty"`
 }
 
-// Retries of a step after errors, timeouts and abandonments.
+// Retries is the retry policy of a step for errors, timeouts and abandonments.
 type Retries struct {
-	// Limit is the number of failures in a row that are followed by another attempt, from 1; nil = any number.
+	// Limit is the number of consecutive failures that are retried, at least 1; nil = unlimited.
 	Limit *int `codec:"l,omitempty"`
-	// BackoffMin and BackoffMax bound the wait before the next attempt, milliseconds: with a limit it goes evenly from
-	// the first to the second, without one it is anywhere between them.
+	// BackoffMin and BackoffMax bound the delay before the next attempt, in milliseconds. With a
+	// limit, the delay grows linearly from the minimum to the maximum; without one, it is anywhere
+	// between them.
 	BackoffMin int64 `codec:"a,omitempty"`
 	BackoffMax int64 `codec:"z,omitempty"`
 }
@@ -106,10 +123,10 @@ func (s *Step) shared(share func(*string)) {
 }
 func (s *Step) key() string { return s.Run + "\x00" + be4(s.Number) }
 
-// ID names the step.
+// ID returns the step's ID.
 func (s *Step) ID() StepID { return StepID{Run: s.Run, Number: s.Number} }
 
-// Step reads a step, nil when there is none.
+// Step returns the step with the given ID, or nil if there is none.
 func (v *View) Step(id StepID) *Step {
 	return one[*Step](v, TableSteps, "id", id.Run+"\x00"+be4(id.Number))
 }
@@ -119,7 +136,7 @@ func (v *View) Steps(run string) iter.Seq[*Step] {
 	return walk[*Step](v, TableSteps, "id", run+"\x00", "")
 }
 
-// StepByCause finds the step that an execution's request number created.
+// StepByCause returns the step created by an execution's request number.
 func (v *View) StepByCause(parent ExecutionID, request int64) *Step {
 	return one[*Step](v, TableSteps, "cause", join(parent.String())+be8(request))
 }

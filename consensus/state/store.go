@@ -6,62 +6,63 @@ import (
 	"sync"
 )
 
-// Store is one node's replica of the state. Apply and Restore are called by the Raft host alone, one at a time; all
-// else may be called from anywhere.
+// Store is one node's replica of the state. Apply and Restore are called only by the Raft host, one
+// at a time. All other methods may be called from any goroutine.
 type Store struct {
 	formats Formats
-	mu      sync.RWMutex // guards the next five, which are replaced and never changed in place
+	mu      sync.RWMutex // guards the next five fields, which are replaced, never modified in place
 	trees   []*tree
-	// digest is the XOR of the shares of all rows: equal on all replicas of one index.
+	// digest is the XOR of the shares of all rows. It is equal on all replicas at the same index.
 	digest  uint64
 	digests digests
-	// advanced is closed and replaced whenever the index moves.
+	// advanced is closed and replaced whenever the index changes.
 	advanced chan struct{}
 	packed   *packIndex
 	watches  *watches
 
-	// Used by Apply and Restore alone, without the lock.
+	// Used only by Apply and Restore, without the lock.
 	observer   Observer          // nil for none
-	executions []ExecutionChange // of the entry that is being applied; for observer
+	executions []ExecutionChange // changes in the entry being applied, for observer
 }
 
-// New gives an empty store at index 0.
+// New returns an empty store at index 0.
 func New() *Store { return NewWith(Introduced) }
 
-// NewWith gives an empty store of a program that understands the given formats.
+// NewWith returns an empty store for a program that supports the given formats.
 func NewWith(formats Formats) *Store {
 	return &Store{formats: formats, trees: newTrees().trees, advanced: make(chan struct{}), packed: newPackIndex(), watches: newWatches()}
 }
 
-// newTrees are those of index 0.
+// newTrees returns the trees of the state at index 0.
 func newTrees() *txn {
-	t := writing(make([]*tree, known.trees))
+	t := newWriteTxn(make([]*tree, known.trees))
 	t.put(&Meta{})
 	return t
 }
 
-// View gives the committed state as it is now.
+// View returns a view of the current committed state.
 func (s *Store) View() *View {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return &View{txn: reading(s.trees), packed: s.packed, watches: s.watches}
+	return &View{txn: newReadTxn(s.trees), packed: s.packed, watches: s.watches}
 }
 
-// Formats are those that this program understands beyond the baseline.
+// Formats returns the formats that this program supports beyond the baseline.
 func (s *Store) Formats() Formats { return s.formats }
 
-// Index of the last effects entry applied.
+// Index returns the index of the last applied effects entry.
 func (s *Store) Index() uint64 { return s.View().Index() }
 
-// Digest of the state with the index that it belongs to.
+// Digest returns the current index and the digest of the state at that index.
 func (s *Store) Digest() (index, digest uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return (&View{txn: reading(s.trees)}).Index(), s.digest
+	return (&View{txn: newReadTxn(s.trees)}).Index(), s.digest
 }
 
-// Apply changes the state as the entry says: blindly, as a function of the entry and the state alone. ErrRefused means
-// that nothing was changed; any other error means that this node cannot apply the entry and must halt.
+// Apply applies an entry blindly, as a function of only the entry and the state. ErrRefused means
+// that nothing was changed. Any other error means that this node cannot apply the entry and must
+// halt.
 func (s *Store) Apply(data []byte) error {
 	e, err := DecodeEntry(data)
 	if err != nil {
@@ -81,7 +82,7 @@ func (s *Store) apply(e *Entry) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var touched []topic
-	txn := writing(s.trees)
+	txn := newWriteTxn(s.trees)
 	txn.touched = &touched
 	meta := (&View{txn: txn}).Meta()
 	if meta.Index != e.Base {
@@ -106,7 +107,7 @@ func (s *Store) apply(e *Entry) error {
 	return nil
 }
 
-// applyEffect puts or deletes one row and gives the change of the digest.
+// applyEffect puts or deletes one row and returns the change to the digest.
 func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	if _, ok := known.byNumber[effect.Table]; !ok {
 		return 0, unknownTable(effect.Table)
@@ -125,7 +126,7 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	}
 	row, err := effect.row()
 	if err == nil {
-		err = s.formats.understands(row)
+		err = s.formats.checkSchema(row)
 	}
 	if err != nil {
 		return 0, err
@@ -142,11 +143,11 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	return change, nil
 }
 
-// WaitIndex returns once the index has been reached, or with ctx's error.
+// WaitIndex blocks until the store has reached index, or returns ctx's error.
 func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	for {
 		s.mu.RLock()
-		at, ch := (&View{txn: reading(s.trees)}).Index(), s.advanced
+		at, ch := (&View{txn: newReadTxn(s.trees)}).Index(), s.advanced
 		s.mu.RUnlock()
 		if at >= index {
 			return nil
@@ -159,7 +160,7 @@ func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	}
 }
 
-// Advanced is closed when the index has moved on from what it was at the call.
+// Advanced returns a channel that is closed when the index next changes.
 func (s *Store) Advanced() <-chan struct{} {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// StreamID names a stream of a step, written `R:2_0`: the streams of a step are numbered from 0.
+// StreamID identifies a stream of a step, written `R:2_0`. A step's streams are numbered from 0.
 type StreamID struct {
 	StepID
 	Index int
@@ -14,7 +14,7 @@ type StreamID struct {
 
 func (id StreamID) String() string { return id.StepID.String() + "_" + strconv.Itoa(id.Index) }
 
-// ParseStreamID reads `R:2_0`. ok is false for anything else.
+// ParseStreamID parses an ID of the form `R:2_0`. ok is false for anything else.
 func ParseStreamID(s string) (id StreamID, ok bool) {
 	step, index, found := strings.Cut(s, "_")
 	if id.StepID, ok = ParseStepID(step); !found || !ok {
@@ -26,15 +26,16 @@ func ParseStreamID(s string) (id StreamID, ok bool) {
 	return id, ok
 }
 
-// Stream is a growing list of values that an execution hands over while it runs. If the execution is suspended, the next attempt of its
-// step goes on with it. The items are in table chunks, so this row changes only when the writer does and when the stream ends.
+// Stream is a growing list of values that an execution emits while it runs. If the execution is
+// suspended, the next attempt of its step continues the stream. The items are in table chunks, so
+// this row changes only when the writer changes and when the stream ends.
 type Stream struct {
 	rowCommon
 	Run   string `codec:"r"`
 	Step  int    `codec:"s"`
 	Index int    `codec:"i"`
-	// Workspace is that of the step's executions that write it, Attempt the latest of them, and Position the number of the stream among
-	// those that they have opened.
+	// Workspace is the workspace of the executions that write the stream, Attempt the latest of
+	// them, and Position the number of the stream among those that they have opened.
 	Workspace string `codec:"w"`
 	Attempt   int    `codec:"a"`
 	Position  int    `codec:"p"`
@@ -44,63 +45,69 @@ type Stream struct {
 	Ending *Ending `codec:"e,omitempty"`
 }
 
-// Ending says why nothing follows in a stream.
+// Ending records why a stream has ended.
 type Ending struct {
-	// Reason is one of the words that readers know: complete, errored, cancelled, abandoned, crashed, timeout, recurred.
+	// Reason is one of the values that readers recognize: complete, errored, cancelled, abandoned,
+	// crashed, timeout, recurred.
 	Reason string `codec:"r"`
-	// Error is what the writer raised. If it was lost, the message may say how.
+	// Error is the exception that the writer raised. If the writer was lost, the message may say
+	// how.
 	Error *Error `codec:"e,omitempty"`
 }
 
 func (*Stream) table() Table  { return TableStreams }
 func (s *Stream) key() string { return join(s.ID().String()) }
 
-// ID names the stream.
+// ID returns the stream's ID.
 func (s *Stream) ID() StreamID { return StreamID{StepID{s.Run, s.Step}, s.Index} }
 
-// Writer is the execution that writes it, or wrote it last.
+// Writer returns the execution that is writing the stream, or last wrote it.
 func (s *Stream) Writer() ExecutionID {
 	return ExecutionID{Run: s.Run, Step: s.Step, Attempt: s.Attempt}
 }
 
-// Stream reads a stream, nil when there is none.
+// Stream returns the stream with the given ID, or nil if there is none.
 func (v *View) Stream(id StreamID) *Stream {
 	return one[*Stream](v, TableStreams, "id", join(id.String()))
 }
 
-// StreamsOf walks the streams of a step, in no order that means anything.
+// StreamsOf walks the streams of a step in unspecified order.
 func (v *View) StreamsOf(step StepID) iter.Seq[*Stream] {
 	return walk[*Stream](v, TableStreams, "id", step.String()+"_", "")
 }
 
-// Chunk is a part of a stream: items that follow each other. Small chunks come as fast as items are written, so MergedChunks neighbours of a
-// level become one of the next level, whose items are in a blob.
+// Chunk holds consecutive items of a stream. Small chunks are created as fast as items are written,
+// so every MergedChunks adjacent chunks of one level are merged into a chunk of the next level,
+// whose items are in a blob.
 type Chunk struct {
 	rowCommon
 	Stream string `codec:"s"`
-	// First is the number of the first item; those of a stream are numbered from 0 without gaps.
+	// First is the number of the first item. A stream's items are numbered from 0 without gaps.
 	First int64 `codec:"f"`
-	// Items are empty where a blob has them (node/storage/archive). Count is how many it has then.
+	// Items is empty if the items are in a blob (node/storage/archive), in which case Count is
+	// their number.
 	Items   []Value `codec:"i,omitempty"`
 	Count   int64   `codec:"n,omitempty"`
 	BlobKey string  `codec:"k,omitempty"`
-	// RefsKey is a blob with the keys of the blobs to which they refer, "" when there are none.
+	// RefsKey is the key of a blob that lists the blobs that the items refer to, or "" if there are
+	// none.
 	RefsKey string `codec:"b,omitempty"`
 	Level   int    `codec:"l,omitempty"`
-	// Part counts the neighbours of the same level, from 1. It is 0 for a chunk that is large enough.
+	// Part is the chunk's position among adjacent chunks of the same level, from 1. It is 0 for a
+	// chunk that is large enough.
 	Part int `codec:"p,omitempty"`
 }
 
-// MergedChunks is how many chunks become one.
+// MergedChunks is the number of chunks that are merged into one.
 const MergedChunks = 64
 
 func (*Chunk) table() Table  { return TableChunks }
 func (c *Chunk) key() string { return join(c.Stream) + be8(c.First) }
 
-// Next is the number of the item that follows the chunk.
+// Next returns the number of the item that follows the chunk.
 func (c *Chunk) Next() int64 { return c.First + int64(len(c.Items)) + c.Count }
 
-// Length is how many items a stream has.
+// Length returns the number of items in a stream.
 func (v *View) Length(id StreamID) int64 {
 	if c := last[*Chunk](v, TableChunks, "id", join(id.String())); c != nil {
 		return c.Next()
@@ -108,7 +115,7 @@ func (v *View) Length(id StreamID) int64 {
 	return 0
 }
 
-// ChunkBefore is the last chunk that begins before an item, nil when there is none.
+// ChunkBefore returns the last chunk that begins before an item, or nil if there is none.
 func (v *View) ChunkBefore(id StreamID, item int64) *Chunk {
 	prefix := join(id.String())
 	for c := range descend[*Chunk](v, TableChunks, "id", prefix, prefix+be8(item)) {
@@ -117,7 +124,7 @@ func (v *View) ChunkBefore(id StreamID, item int64) *Chunk {
 	return nil
 }
 
-// Chunks walks the chunks of a stream from the one that has the given item on.
+// Chunks walks the chunks of a stream, starting with the one that contains the given item.
 func (v *View) Chunks(id StreamID, item int64) iter.Seq[*Chunk] {
 	prefix := join(id.String())
 	from := prefix + be8(item)
@@ -127,5 +134,6 @@ func (v *View) Chunks(id StreamID, item int64) iter.Seq[*Chunk] {
 	return walk[*Chunk](v, TableChunks, "id", prefix, from)
 }
 
-// FullChunks walks the last ones of those that are to be merged, the oldest of a stream first.
+// FullChunks walks the last chunk of each group that is ready to be merged, oldest first within a
+// stream.
 func (v *View) FullChunks() iter.Seq[*Chunk] { return walk[*Chunk](v, TableChunks, "full", "", "") }

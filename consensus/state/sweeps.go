@@ -2,45 +2,45 @@ package state
 
 import "iter"
 
-// SweepKind says what a sweep does. The numbers are for ever.
+// SweepKind says what a sweep does. The values must never change.
 type SweepKind uint8
 
 const (
 	// SweepCancel cancels an execution's descendants.
 	SweepCancel SweepKind = iota + 1
-	// SweepSession abandons what a lost session held.
+	// SweepSession abandons the executions of a lost session.
 	SweepSession
-	// SweepWorkspace gives up the sessions of an archived workspace and ends what is unfinished in it.
+	// SweepWorkspace drops the sessions of an archived workspace and ends its unfinished work.
 	SweepWorkspace
-	// SweepWake lets go on what waits for an execution.
+	// SweepWake wakes the executions that are waiting for an execution.
 	SweepWake
-	// SweepErase removes the rows of a run that has no row of its own any more, or not yet.
+	// SweepErase removes the rows of a run whose own row no longer exists, or does not exist yet.
 	SweepErase
 )
 
-// Sweep is the marker of a bulk change: in force for every decision from the entry that wrote it on, worked off a few
-// hundred rows at a time by whichever node leads, removed when nothing is left.
+// Sweep marks a bulk change. It applies to every decision from the entry that wrote it onward, is
+// processed a few hundred rows at a time by the current leader, and is removed when it is complete.
 type Sweep struct {
 	rowCommon
 	ID   string    `codec:"id"`
 	Kind SweepKind `codec:"k"`
-	// Subject is the cancelled execution, the lost session, the archived workspace, what was waited for or the
-	// run.
+	// Subject is the cancelled execution, the lost session, the archived workspace, the awaited
+	// object or the run.
 	Subject string `codec:"s"`
-	// Through is the last attempt that a cancellation covers beside the subject, from the subject's on; 0 = only the
-	// subject.
+	// Through is the last attempt that a cancellation covers, counting from the subject's attempt;
+	// 0 = only the subject.
 	Through int `codec:"t,omitempty"`
-	// NextStep is where the walk through the run goes on.
+	// NextStep is the step at which the walk through the run resumes.
 	NextStep int    `codec:"n,omitempty"`
 	Reason   string `codec:"r,omitempty"`
-	// Held: nothing is swept yet.
+	// Held means that nothing is swept yet.
 	Held bool `codec:"h,omitempty"`
 }
 
 func (*Sweep) table() Table  { return TableSweeps }
 func (s *Sweep) key() string { return s.ID }
 
-// Sweep reads one, nil when there is none.
+// Sweep returns the sweep with the given ID, or nil if there is none.
 func (v *View) Sweep(id string) *Sweep { return one[*Sweep](v, TableSweeps, "id", id) }
 
 // Sweeps walks the sweeps in progress.

@@ -2,71 +2,73 @@ package state
 
 import "fmt"
 
-// Table numbers a table in entries and snapshots. The numbers are for ever: appended, never reused; a table that is
-// no longer used keeps its row here.
+// Table identifies a table in entries and snapshots. The numbers are permanent: append new ones,
+// and never reuse one. A table that is no longer used keeps its line here.
 type Table uint8
 
 // The tables.
 const (
-	TableMeta         Table = 1
-	TableSettings     Table = 2
-	TableWorkspaces   Table = 3
-	TableSessions     Table = 4
-	TableRuns         Table = 5
-	TableSteps        Table = 6
-	TableExecutions   Table = 7
-	TableDependencies Table = 8
-	TableGroups       Table = 9
-	TableRequests     Table = 10
-	TableSweeps       Table = 11
-	TableMembers      Table = 12
-	TableHits         Table = 13
-	TableWorkflows    Table = 14
-	TableInputs       Table = 15
-	TableWaits        Table = 16
-	TablePacks        Table = 17
-	TableKept         Table = 18
-	TableTallies      Table = 19
-	TableAssets       Table = 20
-	TablePersisted    Table = 21
-	TableSecrets      Table = 22
-	TableTokens       Table = 23
-	TableJoinTokens   Table = 24
-	TableAlerts       Table = 25
-	TableNotices      Table = 26
-	TableSchedules    Table = 27
-	TableReleases     Table = 28
-	TableIssuers      Table = 29
-	TableLimits       Table = 30
-	TableHolds        Table = 31
-	TableServed       Table = 32
-	TableDeployments  Table = 33
-	TableStarts       Table = 34
-	TableGates        Table = 35
-	TableCheckpoints  Table = 36
-	TableStreams      Table = 37
-	TableChunks       Table = 38
-	TableDrains       Table = 39
-	TableTriggers     Table = 40
-	TableArrivals     Table = 41
-	TableCalendars    Table = 44
-	TableWebhooks     Table = 46
-	TableDeskRuns     Table = 48
-	TableHistory      Table = 50
+	TableMeta          Table = 1
+	TableSettings      Table = 2
+	TableWorkspaces    Table = 3
+	TableSessions      Table = 4
+	TableRuns          Table = 5
+	TableSteps         Table = 6
+	TableExecutions    Table = 7
+	TableDependencies  Table = 8
+	TableGroups        Table = 9
+	TableRequests      Table = 10
+	TableSweeps        Table = 11
+	TableMembers       Table = 12
+	TableHits          Table = 13
+	TableWorkflows     Table = 14
+	TableInputs        Table = 15
+	TableWaits         Table = 16
+	TablePacks         Table = 17
+	TableKept          Table = 18
+	TableTallies       Table = 19
+	TableAssets        Table = 20
+	TablePersisted     Table = 21
+	TableSecrets       Table = 22
+	TableTokens        Table = 23
+	TableJoinTokens    Table = 24
+	TableAlerts        Table = 25
+	TableNotifications Table = 26
+	TableSchedules     Table = 27
+	TableReleases      Table = 28
+	TableIssuers       Table = 29
+	TableLimits        Table = 30
+	TableHolds         Table = 31
+	TableServed        Table = 32
+	TableDeployments   Table = 33
+	TableStarts        Table = 34
+	TableGates         Table = 35
+	TableCheckpoints   Table = 36
+	TableStreams       Table = 37
+	TableChunks        Table = 38
+	TableDrains        Table = 39
+	TableTriggers      Table = 40
+	TableTriggerEvents Table = 41
+	TableCalendars     Table = 44
+	TableWebhooks      Table = 46
+	TableDeskRuns      Table = 48
+	TableHistory       Table = 50
 )
 
-// spec describes one table: its number, its name, an empty row, and its indexes beside "id", the one by the rows' own keys.
+// spec describes one table: its number, its name, a constructor for an empty row, and its secondary
+// indexes. The primary index is called "id".
 type spec struct {
 	number  Table
 	name    string
 	empty   func() Row
 	indexes []index
-	// first is the number of the table's first tree, that of "id"; those of indexes follow.
+	// first is the number of the table's first tree, which is the "id" index. The trees of the
+	// secondary indexes follow.
 	first int
 }
 
-// index is one more way through a table. key gives a row's place in it; ok is false when the row has none. A key ends
-// with the row's own key unless it is unique by itself.
+// index is a secondary index of a table. key returns a row's key in it; ok is false if the row is
+// not in the index. A key ends with the row's primary key unless it is unique by itself.
 type index struct {
 	name string
 	key  func(Row) (key string, ok bool)
@@ -76,8 +78,8 @@ func by[T Row](name string, key func(T) (string, bool)) index {
 	return index{name, func(r Row) (string, bool) { return key(r.(T)) }}
 }
 
-// aliasKey is the place of a row in an index that has only rows with an alias. Most rows have none,
-// and then no key is built.
+// aliasKey returns the key of a row in an index that contains only rows with an alias. Most rows
+// have none, and then no key is built.
 func aliasKey(alias string, row Row, parts ...string) (string, bool) {
 	if alias == "" {
 		return "", false
@@ -85,7 +87,7 @@ func aliasKey(alias string, row Row, parts ...string) (string, bool) {
 	return join(parts...) + row.key(), true
 }
 
-// specs is the table of tables.
+// specs describes all tables.
 var specs = []spec{
 	{TableMeta, "meta", func() Row { return &Meta{} }, nil, 0},
 	{TableSettings, "settings", func() Row { return &Setting{} }, nil, 0},
@@ -175,7 +177,7 @@ var specs = []spec{
 	}, 0},
 	{TableJoinTokens, "join_tokens", func() Row { return &JoinToken{} }, nil, 0},
 	{TableAlerts, "alerts", func() Row { return &Alert{} }, nil, 0},
-	{TableNotices, "notices", func() Row { return &Notice{} }, nil, 0},
+	{TableNotifications, "notices", func() Row { return &Notification{} }, nil, 0},
 	{TableSchedules, "schedules", func() Row { return &Schedule{} }, []index{
 		by("due", func(s *Schedule) (string, bool) {
 			return be8(s.Due+s.Delay()) + s.key(), s.Active() && s.Due > 0 && len(s.Waiting) < MaxWaiting
@@ -204,22 +206,22 @@ var specs = []spec{
 		by("busy", func(t *Trigger) (string, bool) { return t.key(), t.busy() }),
 		by("follows", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
 	}, 0},
-	{TableArrivals, "arrivals", func() Row { return &Arrival{} }, nil, 0},
+	{TableTriggerEvents, "arrivals", func() Row { return &TriggerEvent{} }, nil, 0},
 	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
 		by("address", func(h *Webhook) (string, bool) { return h.ID, true }),
 	}, 0},
 	{TableDeskRuns, "desk_runs", func() Row { return &DeskRun{} }, []index{
 		by("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),
-		by("wished", func(r *DeskRun) (string, bool) { return r.key(), r.Wished() }),
+		by("wished", func(r *DeskRun) (string, bool) { return r.key(), r.MailRequested() }),
 	}, 0},
 	{TableHistory, "history", func() Row { return &Observations{} }, nil, 0},
 }
 
-// maxIndexes is how many indexes a table has at most, "id" among them.
+// maxIndexes is the maximum number of indexes of a table, including "id".
 const maxIndexes = 10
 
-// tables is specs by number; trees is how many indexes all have.
+// tables holds specs by table number. trees is the total number of indexes.
 type tables struct {
 	byNumber map[Table]spec
 	trees    int
@@ -229,7 +231,7 @@ func newTables() tables {
 	t := tables{byNumber: map[Table]spec{}}
 	for _, s := range specs {
 		if s.first = t.trees; len(s.indexes) >= maxIndexes {
-			panic(fmt.Sprintf("table %s has too many indexes", s.name)) // a bug, met by every test
+			panic(fmt.Sprintf("table %s has too many indexes", s.name)) // a bug, which every test would hit
 		}
 		t.byNumber[s.number] = s
 		t.trees += 1 + len(s.indexes)
@@ -237,10 +239,10 @@ func newTables() tables {
 	return t
 }
 
-// known is built once from specs and only read.
+// known is built once from specs and is then read-only.
 var known = newTables()
 
-// tree is the number of the tree of an index; "id" is the one by the rows' own keys.
+// tree returns the number of the tree of an index. "id" is the primary index.
 func (t Table) tree(index string) int {
 	s := known.byNumber[t]
 	if index == "id" {
@@ -251,10 +253,10 @@ func (t Table) tree(index string) int {
 			return s.first + 1 + i
 		}
 	}
-	panic(fmt.Sprintf("table %v has no index %q", t, index)) // a bug, never data
+	panic(fmt.Sprintf("table %v has no index %q", t, index)) // a bug, never caused by data
 }
 
-// String is the table's name.
+// String returns the table's name.
 func (t Table) String() string {
 	if s, ok := known.byNumber[t]; ok {
 		return s.name

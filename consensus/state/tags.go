@@ -5,12 +5,14 @@ import (
 	"strings"
 )
 
-// Tags are names with their values: what work requires, what a session provides or accepts. The values of a name are
-// alternatives. Neither names nor values contain a colon, comma, semicolon or control character.
+// Tags map names to values. They describe what work requires, and what a session provides or
+// accepts. The values of a name are alternatives. Neither names nor values contain a colon, comma,
+// semicolon or control character.
 type Tags map[string][]string
 
-// Text is the canonical form of tags: names in order, each `name:value,value;`, without doubles and empty names. Equal
-// requirements have equal texts, "" is none.
+// Text returns the canonical form of the tags: sorted by name, each as `name:value,value;`, without
+// duplicates or names that have no values. Equal requirements have equal strings, and "" means
+// none.
 func (t Tags) Text() string {
 	var b strings.Builder
 	names := make([]string, 0, len(t))
@@ -28,13 +30,13 @@ func (t Tags) Text() string {
 	return b.String()
 }
 
-// Requirement is one name of a requirement set with the values of which one is needed.
+// Requirement is one required tag name, with the values of which one is needed.
 type Requirement struct {
 	Name   string
 	Values []string
 }
 
-// ParseRequires reads a text that Text made.
+// ParseRequires parses a string returned by Text.
 func ParseRequires(text string) (out []Requirement) {
 	for part := range strings.SplitSeq(text, ";") {
 		if name, values, ok := strings.Cut(part, ":"); ok {

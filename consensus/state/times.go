@@ -2,21 +2,21 @@ package state
 
 import "reflect"
 
-// happened are the fields of rows that say at which log time something has happened.
-var happened = map[string]bool{
+// eventTimeFields names the row fields that hold the log time of a past event.
+var eventTimeFields = map[string]bool{
 	"ArrivedAt": true, "ExpectingSince": true,
 	"AssignedAt": true, "AwaySince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
 	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "Seen": true, "SentAt": true, "SetAt": true, "SilentSince": true, "UsedAt": true,
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true,
 }
 
-// timesOf has the places of these fields, by the type of the row.
-var timesOf = func() map[reflect.Type][]int {
+// eventTimeIndexes holds the indexes of the eventTimeFields, by row type.
+var eventTimeIndexes = func() map[reflect.Type][]int {
 	all := map[reflect.Type][]int{}
 	for _, s := range specs {
 		row := reflect.TypeOf(s.empty()).Elem()
 		for i := range row.NumField() {
-			if happened[row.Field(i).Name] {
+			if eventTimeFields[row.Field(i).Name] {
 				all[row] = append(all[row], i)
 			}
 		}
@@ -24,13 +24,14 @@ var timesOf = func() map[reflect.Type][]int {
 	return all
 }()
 
-// NotAfter gives a copy of a row in which nothing has happened after a log time, and whether that changes it.
+// NotAfter returns a copy of a row with its event times clamped to the given log time, and reports
+// whether any changed.
 func NotAfter(row Row, time int64) (Row, bool) {
 	old := reflect.ValueOf(row).Elem()
 	next := reflect.New(old.Type())
 	next.Elem().Set(old)
 	changed := false
-	for _, i := range timesOf[old.Type()] {
+	for _, i := range eventTimeIndexes[old.Type()] {
 		if f := next.Elem().Field(i); f.Int() > time {
 			f.SetInt(time)
 			changed = true

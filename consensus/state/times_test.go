@@ -5,10 +5,12 @@ import (
 	"testing"
 )
 
-// TestEveryTimeIsKnown: a new field that says when something has happened must be known to NotAfter.
+// TestEveryTimeIsKnown: a new field that says when something has happened must be known to
+// NotAfter.
 func TestEveryTimeIsKnown(t *testing.T) {
 	t.Parallel()
-	// Numbers that are no times, times that may lie in the future, and times that the scheduler turns back itself.
+	// Numbers that are no times, times that may lie in the future, and times that the scheduler
+	// turns back itself.
 	others := map[string]bool{
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "Opens": true,
 		"Under": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "Expects": true,
@@ -17,7 +19,7 @@ func TestEveryTimeIsKnown(t *testing.T) {
 	for _, s := range specs {
 		row := reflect.TypeOf(s.empty()).Elem()
 		for i := range row.NumField() {
-			if f := row.Field(i); f.IsExported() && f.Type.Kind() == reflect.Int64 && !happened[f.Name] && !others[f.Name] {
+			if f := row.Field(i); f.IsExported() && f.Type.Kind() == reflect.Int64 && !eventTimeFields[f.Name] && !others[f.Name] {
 				t.Errorf("%s.%s: add it to happened, or to others here", row.Name(), f.Name)
 			}
 		}

@@ -8,55 +8,58 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// entry is a row at its place in an index.
+// entry is a row with its key in an index.
 type entry struct {
 	key string
 	row Row
 }
 
-// tree is one index of one table. Copying one costs nothing: the nodes are copied when they are changed.
+// tree is one index of one table. Copying a tree is free, because its nodes are copy-on-write.
 type tree = btree.BTreeG[entry]
 
-// degree is half of the entries of a node at most: larger nodes take less memory, smaller ones cost less to change.
+// degree is half the maximum number of entries in a node. Larger nodes use less memory, and smaller
+// ones are cheaper to change.
 const degree = 16
 
 func newTree() *tree {
 	return btree.NewBTreeGOptions(func(a, b entry) bool { return a.key < b.key }, btree.Options{Degree: degree, NoLocks: true})
 }
 
-// copying guards the copying of trees that several may copy at once; reading them meanwhile is safe.
-var copying sync.Mutex
+// copyMu serializes the copying of trees, which several goroutines may attempt at once. Concurrent
+// reads are safe.
+var copyMu sync.Mutex
 
-// txn reads the trees of all indexes, by their numbers (tables.go), and changes its own copies of them. Once these are read by others
-// they must not be changed any more.
+// txn reads the trees of all indexes, by number (tables.go), and modifies its own copies of them.
+// Once the copies are visible to other readers they must not be modified.
 type txn struct {
-	trees []*tree // nil where there are no rows
-	// own are those that only this transaction changes and no iterator walks through; nil for one that only reads.
+	trees []*tree // nil for an index without rows
+	// own marks the trees that are private to this transaction and not being iterated. It is nil
+	// for a read-only transaction.
 	own     []bool
-	tracked *changes // since begin; nil if the changes are not needed
+	tracked *changes // changes since begin; nil if not needed
 	touched *[]topic // likewise
 }
 
-// reading gives a transaction that changes nothing.
-func reading(trees []*tree) *txn { return &txn{trees: trees} }
+// newReadTxn returns a read-only transaction.
+func newReadTxn(trees []*tree) *txn { return &txn{trees: trees} }
 
-// writing gives one that changes copies.
-func writing(trees []*tree) *txn {
+// newWriteTxn returns a transaction that modifies copies of the trees.
+func newWriteTxn(trees []*tree) *txn {
 	own := make([]*tree, len(trees))
 	copy(own, trees)
 	return &txn{trees: own, own: make([]bool, len(trees))}
 }
 
-// place is a row's key in an index; ok is false where it has none.
-type place struct {
+// indexKey is a row's key in an index. ok is false if the row is not in the index.
+type indexKey struct {
 	key string
 	ok  bool
 }
 
-// places are the keys of a row, in one text: they are what there is most of in memory, and each text by itself is one more for the
-// garbage collector to look at.
-func (s spec) places(r Row) (at [maxIndexes]place) {
-	at[0] = place{r.key(), true}
+// indexKeys returns the keys of a row, all backed by one string. Keys are the most numerous objects
+// in memory, and each separate string is one more for the garbage collector to scan.
+func (s spec) indexKeys(r Row) (at [maxIndexes]indexKey) {
+	at[0] = indexKey{r.key(), true}
 	size := len(at[0].key)
 	for i, ix := range s.indexes {
 		at[1+i].key, at[1+i].ok = ix.key(r)
@@ -66,7 +69,7 @@ func (s spec) places(r Row) (at [maxIndexes]place) {
 	for _, p := range at[:1+len(s.indexes)] {
 		all = append(all, p.key...)
 	}
-	text := unsafe.String(unsafe.SliceData(all), len(all)) // it does not change any more
+	text := unsafe.String(unsafe.SliceData(all), len(all)) // all is never modified again
 	for i := range at[:1+len(s.indexes)] {
 		n := len(at[i].key)
 		at[i].key, text = text[:n], text[n:]
@@ -74,7 +77,7 @@ func (s spec) places(r Row) (at [maxIndexes]place) {
 	return at
 }
 
-// get gives the row at a key; nil for none.
+// get returns the row at a key, or nil if there is none.
 func (t *txn) get(index int, key string) Row {
 	tr := t.trees[index]
 	if tr == nil {
@@ -84,32 +87,34 @@ func (t *txn) get(index int, key string) Row {
 	return e.row
 }
 
-// walked gives a tree to walk through, nil for an empty one. What is changed meanwhile is not met.
-func (t *txn) walked(index int) *tree {
+// treeForWalk returns a tree to iterate over, or nil if it is empty. The iteration does not see
+// later changes.
+func (t *txn) treeForWalk(index int) *tree {
 	if t.own != nil {
 		t.own[index] = false
 	}
 	return t.trees[index]
 }
 
-// changed gives a tree to change.
-func (t *txn) changed(index int) *tree {
+// treeForWrite returns a tree that may be modified.
+func (t *txn) treeForWrite(index int) *tree {
 	switch {
 	case t.trees[index] == nil:
 		t.trees[index] = newTree()
 	case !t.own[index]:
-		copying.Lock()
+		copyMu.Lock()
 		t.trees[index] = t.trees[index].Copy()
-		copying.Unlock()
+		copyMu.Unlock()
 	}
 	t.own[index] = true
 	return t.trees[index]
 }
 
-// put puts a row into all of its indexes, in the place of the one with its key, which it gives; nil for none.
+// put inserts a row into all of its indexes, and returns the row with the same key that it
+// replaces, or nil.
 func (t *txn) put(r Row) (old Row) {
 	s := known.byNumber[r.table()]
-	at := s.places(r)
+	at := s.indexKeys(r)
 	before := t.set(s.first, at[0].key, r)
 	for i, ix := range s.indexes {
 		if before != nil {
@@ -121,17 +126,17 @@ func (t *txn) put(r Row) (old Row) {
 			t.set(s.first+1+i, at[1+i].key, r)
 		}
 	}
-	t.tracked.note(r, before, r)
+	t.tracked.record(r, before, r)
 	return before
 }
 
-// set puts a row into one index; it gives the one that was there.
+// set inserts a row into one index and returns the row that it replaces.
 func (t *txn) set(index int, key string, r Row) (old Row) {
 	if t.touched != nil {
 		*t.touched = append(*t.touched, topicOf(index, key))
 	}
-	before, _ := t.changed(index).Set(entry{key, r})
-	t.tracked.moved(index, key, before.row)
+	before, _ := t.treeForWrite(index).Set(entry{key, r})
+	t.tracked.recordUndo(index, key, before.row)
 	return before.row
 }
 
@@ -139,26 +144,26 @@ func (t *txn) unset(index int, key string) (old Row) {
 	if t.touched != nil {
 		*t.touched = append(*t.touched, topicOf(index, key))
 	}
-	before, _ := t.changed(index).Delete(entry{key: key})
-	t.tracked.moved(index, key, before.row)
+	before, _ := t.treeForWrite(index).Delete(entry{key: key})
+	t.tracked.recordUndo(index, key, before.row)
 	return before.row
 }
 
-// begin begins to track changes.
+// begin starts tracking changes.
 func (t *txn) begin() { t.tracked = &changes{at: map[rowID]int{}} }
 
-// undo undoes what was changed since begin.
+// undo rolls back the changes made since begin.
 func (t *txn) undo() {
-	for _, p := range slices.Backward(t.tracked.places) {
+	for _, p := range slices.Backward(t.tracked.undoLog) {
 		if p.before == nil {
-			t.changed(p.index).Delete(entry{key: p.key})
+			t.treeForWrite(p.index).Delete(entry{key: p.key})
 		} else {
-			t.changed(p.index).Set(entry{p.key, p.before})
+			t.treeForWrite(p.index).Set(entry{p.key, p.before})
 		}
 	}
 }
 
-// remove removes a row from all of its indexes; false if it is not there.
+// remove removes a row from all of its indexes and reports whether it existed.
 func (t *txn) remove(r Row) bool {
 	s := known.byNumber[r.table()]
 	if t.get(s.first, r.key()) == nil {
@@ -170,35 +175,36 @@ func (t *txn) remove(r Row) bool {
 			t.unset(s.first+1+i, was)
 		}
 	}
-	t.tracked.note(r, before, nil)
+	t.tracked.record(r, before, nil)
 	return true
 }
 
-// change is what became of one row; before is nil for a new one, after for one that is gone.
+// change is a change to one row. before is nil for a new row, and after is nil for a deleted one.
 type change struct{ before, after Row }
 
-// changes are those of a transaction, each where its row was changed last, and what was in each place before, in order.
+// changes holds the row changes of a transaction, ordered by when each row was last changed, and an
+// undo log of the index entries, in order.
 type changes struct {
-	at     map[rowID]int
-	list   []change
-	places []moved
+	at      map[rowID]int
+	list    []change
+	undoLog []undoRecord
 }
 
-// moved says which row was at a place of an index before; nil for none.
-type moved struct {
+// undoRecord records the row that was previously at a key of an index, or nil for none.
+type undoRecord struct {
 	index  int
 	key    string
 	before Row
 }
 
-func (c *changes) moved(index int, key string, before Row) {
+func (c *changes) recordUndo(index int, key string, before Row) {
 	if c != nil {
-		c.places = append(c.places, moved{index, key, before})
+		c.undoLog = append(c.undoLog, undoRecord{index, key, before})
 	}
 }
 
-// note takes a change of a row.
-func (c *changes) note(r, before, after Row) {
+// record records a change to a row.
+func (c *changes) record(r, before, after Row) {
 	if c == nil {
 		return
 	}

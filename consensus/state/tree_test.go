@@ -47,8 +47,8 @@ func churn(tx *Tx, random *rand.Rand) {
 	}
 }
 
-// A decision that is refused, or panics, leaves everything as it was, whatever it did, also for an iterator in it; one that is kept gives
-// each row the one place in each index that its keys say.
+// A decision that is refused, or panics, leaves everything as it was, whatever it did, also for an
+// iterator in it; one that is kept gives each row the one place in each index that its keys say.
 func TestDecisionsAreKeptOrUndone(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("refused")
@@ -117,7 +117,7 @@ func wholly(t *testing.T, v *View) {
 				}
 			}
 			slices.Sort(want)
-			if tr := v.txn.walked(s.number.tree(ix.name)); tr != nil {
+			if tr := v.txn.treeForWalk(s.number.tree(ix.name)); tr != nil {
 				tr.Scan(func(e entry) bool { got = append(got, fmt.Sprintf("%q %p", e.key, e.row)); return true })
 			}
 			slices.Sort(got)
@@ -128,7 +128,8 @@ func wholly(t *testing.T, v *View) {
 	}
 }
 
-// Readers of one state are not disturbed by what becomes of it, nor by a leader that tries something on it.
+// Readers of one state are not disturbed by what becomes of it, nor by a leader that tries
+// something on it.
 func TestViewsStayAsTheyAre(t *testing.T) {
 	t.Parallel()
 	s := New()

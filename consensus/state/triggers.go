@@ -9,83 +9,94 @@ import (
 	"strings"
 )
 
-// Trigger starts runs of a workflow when something happens. The code of the workflow declares it, and its name is module/target.
+// Trigger starts runs of a workflow in response to events. The workflow's code declares it, and its
+// name is module/target.
 type Trigger struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Target    string `codec:"t"`
 	Source    Source `codec:"s"`
-	// Removed: the code does not have it any more. The row stays, so that one that comes back remembers what it has started.
+	// Removed means that the code no longer declares the trigger. The row is kept, so that a
+	// trigger that is declared again retains the record of what it has started.
 	Removed bool `codec:"rm,omitempty"`
 	Paused  bool `codec:"pa,omitempty"`
-	// PausedBy names the person who has paused it. Reason says why it was paused, if no person did that.
+	// PausedBy is the user who paused it. Reason is why it was paused, if not by a user.
 	PausedBy string `codec:"pb,omitempty"`
 	Reason   string `codec:"re,omitempty"`
-	// Trouble is why its latest looks have failed, "" while they succeed.
-	Trouble string `codec:"x,omitempty"`
+	// LastError is the last error of its polls, or "" while they succeed.
+	LastError string `codec:"x,omitempty"`
 
-	// Memory is what its looks have left for the next one. Version grows with each change of Memory or Source: only a look that began with the present one counts.
-	Memory  []Memory `codec:"me,omitempty"`
-	Version int64    `codec:"v,omitempty"`
-	// Look is the id of the latest look that counted, or Forgotten. Waiting is how many arrivals count and have no run yet: those with the numbers from Started on.
-	Look    string `codec:"l,omitempty"`
-	Waiting int    `codec:"wt,omitempty"`
-	// Staging is the id of a look that has handed in only some of its arrivals so far, and Staged is how many.
+	// State is the trigger state, which each poll passes to the next. Version increases with each
+	// change to Memory or Source, and only a poll that began at the current version is committed.
+	State   []TriggerStatePart `codec:"me,omitempty"`
+	Version int64              `codec:"v,omitempty"`
+	// LastPoll is the ID of the latest committed poll, or Forgotten. Waiting is the number of
+	// committed events that have no run yet, which are numbered from Started.
+	LastPoll string `codec:"l,omitempty"`
+	Waiting  int    `codec:"wt,omitempty"`
+	// Staging is the ID of a poll that has submitted only some of its events so far, and Staged is
+	// their number.
 	Staging string `codec:"sg,omitempty"`
 	Staged  int    `codec:"sd,omitempty"`
-	// Untidy says that there may be arrivals of looks that did not count.
-	Untidy bool `codec:"u,omitempty"`
+	// HasOrphans means that there may be orphaned events from polls that were not committed.
+	HasOrphans bool `codec:"u,omitempty"`
 
-	// Started counts all its runs, and Past has the latest of them, the newest last.
+	// Started counts all its runs. Past holds the latest of them, newest last.
 	Started int64       `codec:"n,omitempty"`
 	Past    []Triggered `codec:"o,omitempty"`
 
-	// ExpectingSince is the log time from which Source.Expect applies, and ArrivedAt that of the latest
-	// arrival. Late means that this arrival has missed its deadline, so it does not meet the next one.
+	// ExpectingSince is the log time from which Source.Expect applies, and ArrivedAt the log time
+	// of the latest event. Late means that this event missed its deadline, so it does not satisfy
+	// the next one.
 	ExpectingSince int64 `codec:"es,omitempty"`
 	ArrivedAt      int64 `codec:"aa,omitempty"`
 	Late           bool  `codec:"la,omitempty"`
 	// Successor names the trigger that has taken over the state of this one.
 	Successor string `codec:"su,omitempty"`
-	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not get.
+	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not
+	// get.
 	Resembles string `codec:"rs,omitempty"`
 }
 
-// Forgotten is the Look of a trigger whose memory a person has emptied.
+// Forgotten is the Look of a trigger whose state a user has cleared.
 const Forgotten = "forgotten"
 
-// The kinds of sources. The texts are for ever.
+// The kinds of sources. The strings must never change.
 const (
 	SourceFiles    = "files"
 	SourceFunction = "function"
 	SourceFinished = "finished"
 )
 
-// Source says what a trigger watches. The names of the fields are those in which requests and frames carry them: they stay. Times are milliseconds.
+// Source defines what a trigger watches. The field names are part of the wire format of requests
+// and frames, and must not change. Times are in milliseconds.
 type Source struct {
 	Kind string
-	// What has the patterns of files, the name of the function, or the workflows (module/target).
+	// What holds the file patterns, the name of the function, or the workflows (module/target).
 	What []string
-	// Every is the pause between looks. Timeout is how long a function may take.
+	// Every is the polling interval. Timeout is how long a function may take.
 	Every   int64 `codec:",omitempty" json:",omitempty"`
 	Timeout int64 `codec:",omitempty" json:",omitempty"`
-	// Batch is how many things a run gets at most, in a list. 0 = one, without a list; BatchAll = all that a look finds.
+	// Batch is the maximum number of items that a run receives, as a list. 0 = a single item, not
+	// in a list; BatchAll = all that a poll finds.
 	Batch int `codec:",omitempty" json:",omitempty"`
-	// Bare runs get no argument.
+	// Bare means that runs receive no argument.
 	Bare bool `codec:",omitempty" json:",omitempty"`
-	// Requires are the tags of the nodes that may look, and Secrets the names of those that a look gets.
+	// Requires are the tags of the nodes that may poll, and Secrets the names of the secrets that a
+	// poll receives.
 	Requires map[string][]string `codec:",omitempty" json:",omitempty"`
 	Secrets  []string            `codec:",omitempty" json:",omitempty"`
 
-	// Node is the only one that has the files, "" if all have them.
+	// Node is the only node that has the files, or "" if all nodes have them.
 	Node string `codec:",omitempty" json:",omitempty"`
-	// A file is whole when it has not changed for Rest, or, if there is a Marker, when that file is beside it.
+	// A file is complete once it has not changed for Rest or, if Marker is set, once that marker
+	// file exists next to it.
 	Rest   int64  `codec:",omitempty" json:",omitempty"`
 	Marker string `codec:",omitempty" json:",omitempty"`
-	// Copy gives runs the files as assets, instead of their paths.
+	// Copy passes the files to runs as assets instead of paths.
 	Copy bool `codec:",omitempty" json:",omitempty"`
-	// SkipExisting starts nothing for the files that the first look finds.
+	// SkipExisting starts no runs for the files that the first poll finds.
 	SkipExisting bool `codec:",omitempty" json:",omitempty"`
 
 	// Failed follows the runs that fail, instead of those that succeed.
@@ -97,8 +108,8 @@ type Source struct {
 	ByContent bool `codec:",omitempty" json:",omitempty"`
 	// Name identifies the trigger within its workspace when its workflow is renamed.
 	Name string `codec:",omitempty" json:",omitempty"`
-	// Expect is a cron expression for the times by which something must have arrived. Zone, Calendar
-	// and FreeDay apply to it as in Plan.
+	// Expect is a cron expression for the times by which something must have arrived. Zone,
+	// Calendar and FreeDay apply to it as in Plan.
 	Expect   string `codec:",omitempty" json:",omitempty"`
 	Zone     string `codec:",omitempty" json:",omitempty"`
 	Calendar string `codec:",omitempty" json:",omitempty"`
@@ -110,23 +121,26 @@ func (s *Source) OnAllNodes() bool {
 	return s.Kind == SourceFiles && s.Node == "" && slices.ContainsFunc(s.What, func(pattern string) bool { return strings.HasPrefix(pattern, "/") })
 }
 
-// BatchAll is the Batch without a limit.
+// BatchAll is the Batch value for an unlimited batch.
 const BatchAll = -1
 
-// Digest tells sources apart. A node looks only for a source that its own code declares, so this must be hard to forge.
+// Digest returns a hash that identifies the source. A node polls only sources that its own code
+// declares, so the digest must be hard to forge.
 func (s *Source) Digest() string {
-	text, _ := json.Marshal(s) // it has nothing that JSON cannot express
+	text, _ := json.Marshal(s) // every field can be encoded as JSON
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:16])
 }
 
-// Memory is one part of what a trigger remembers. A look replaces only the parts that have changed.
-type Memory struct {
+// TriggerStatePart is one part of a trigger's state. A poll replaces only the parts that have
+// changed.
+type TriggerStatePart struct {
 	Name  string `codec:"n"`
 	Value Value  `codec:"v"`
 }
 
-// Triggered is a run that a trigger has started. At is log time, and What says in a few words for what.
+// Triggered is a run that a trigger has started. At is the log time, and What briefly describes the
+// cause.
 type Triggered struct {
 	At   int64  `codec:"a"`
 	Run  string `codec:"r"`
@@ -136,18 +150,18 @@ type Triggered struct {
 func (*Trigger) table() Table  { return TableTriggers }
 func (t *Trigger) key() string { return join(t.Workspace, t.Name()) }
 
-// Name is that of its workflow.
+// Name returns the name of the trigger's workflow.
 func (t *Trigger) Name() string { return t.Module + "/" + t.Target }
 
-// Active tells whether it looks and starts runs.
+// Active reports whether the trigger polls and starts runs.
 func (t *Trigger) Active() bool { return !t.Paused && !t.Removed }
 
-// busy tells whether it has arrivals to start, or to remove.
+// busy reports whether the trigger has events to start runs for, or to remove.
 func (t *Trigger) busy() bool {
-	return t.Active() && t.Waiting > 0 || t.Untidy && t.Waiting == 0 && t.Staging == ""
+	return t.Active() && t.Waiting > 0 || t.HasOrphans && t.Waiting == 0 && t.Staging == ""
 }
 
-// Trigger reads one, nil when there is none.
+// Trigger returns the named trigger, or nil if there is none.
 func (v *View) Trigger(workspace, name string) *Trigger {
 	return one[*Trigger](v, TableTriggers, "id", join(workspace, name))
 }
@@ -167,45 +181,49 @@ func (v *View) DeclaredTriggers(workspace, module string) iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "id", join(workspace)+module+"/", "")
 }
 
-// BusyTriggers walks those that have arrivals to start, or to remove.
+// BusyTriggers walks the triggers that have events to start runs for, or to remove.
 func (v *View) BusyTriggers() iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "busy", "", "")
 }
 
-// Followers walks the active triggers of a workspace that wait for the end of runs.
+// Followers walks the active triggers of a workspace that wait for runs to finish.
 func (v *View) Followers(workspace string) iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "follows", join(workspace), "")
 }
 
-// AnyFollowers tells whether any workspace has such a trigger.
+// AnyFollowers reports whether any workspace has an active trigger that waits for runs to finish.
 func (v *View) AnyFollowers() bool { return first[*Trigger](v, TableTriggers, "follows", "") != nil }
 
-// Arrival is something that a trigger has found, until its run starts.
-type Arrival struct {
+// TriggerEvent is an item that a trigger has found. It is stored until its run starts.
+type TriggerEvent struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Trigger   string `codec:"t"`
-	// Number is how many runs the trigger starts before it. So a look replaces the arrivals of one that did not count.
+	// Number is the number of runs that the trigger starts before this event's. A poll therefore
+	// overwrites the events of an uncommitted poll.
 	Number   int64 `codec:"n"`
 	Argument Value `codec:"a"`
-	// ResultOf is the execution whose result is the argument, if that is too large to be copied for each trigger that follows it.
+	// ResultOf is the execution whose result is the argument, if that is too large to be copied for
+	// each trigger that follows it.
 	ResultOf string `codec:"r,omitempty"`
-	// What it is, in a few words.
+	// What is a brief description of the event.
 	What string `codec:"h,omitempty"`
 }
 
-func (*Arrival) table() Table  { return TableArrivals }
-func (a *Arrival) key() string { return join(a.Workspace, a.Trigger) + be8(a.Number) }
+func (*TriggerEvent) table() Table  { return TableTriggerEvents }
+func (a *TriggerEvent) key() string { return join(a.Workspace, a.Trigger) + be8(a.Number) }
 
-// Arrival returns the stored row with the key of a, nil if there is none.
-func (v *View) Arrival(a *Arrival) *Arrival { return one[*Arrival](v, TableArrivals, "id", a.key()) }
-
-// AllArrivals walks the arrivals of all triggers of a workspace.
-func (v *View) AllArrivals(workspace string) iter.Seq[*Arrival] {
-	return walk[*Arrival](v, TableArrivals, "id", join(workspace), "")
+// TriggerEvent returns the stored row with the key of a, or nil if there is none.
+func (v *View) TriggerEvent(a *TriggerEvent) *TriggerEvent {
+	return one[*TriggerEvent](v, TableTriggerEvents, "id", a.key())
 }
 
-// Arrivals walks the arrivals of a trigger in their order.
-func (v *View) Arrivals(t *Trigger) iter.Seq[*Arrival] {
-	return walk[*Arrival](v, TableArrivals, "id", join(t.Workspace, t.Name()), "")
+// AllTriggerEvents walks the events of all triggers of a workspace.
+func (v *View) AllTriggerEvents(workspace string) iter.Seq[*TriggerEvent] {
+	return walk[*TriggerEvent](v, TableTriggerEvents, "id", join(workspace), "")
+}
+
+// TriggerEvents walks the events of a trigger in order.
+func (v *View) TriggerEvents(t *Trigger) iter.Seq[*TriggerEvent] {
+	return walk[*TriggerEvent](v, TableTriggerEvents, "id", join(t.Workspace, t.Name()), "")
 }

@@ -1,21 +1,26 @@
 package state
 
-// Usage is what an execution has used, with all processes that it has started. Sizes are bytes.
+// Usage is the resource usage of an execution, including all processes that it started. Sizes are
+// in bytes.
 type Usage struct {
-	// CPU is processor time, in microseconds.
+	// CPU is the CPU time in microseconds.
 	CPU     int64 `codec:"c,omitempty"`
 	Read    int64 `codec:"r,omitempty"`
 	Written int64 `codec:"w,omitempty"`
-	// Memory is the most that it had at once, or less than that unless it is Exact; 0 = not known.
+	// Memory is the peak memory usage, or a lower bound on it unless Exact is set; 0 = unknown.
 	Memory int64 `codec:"m,omitempty"`
 	Exact  bool  `codec:"e,omitempty"`
-	// Of is how much it could have had: its limit, or else the memory of its node. It is left out if Memory is below NotableMemory.
+	// Of is the memory that was available to it: its limit, or else the memory of its node. It is
+	// omitted if Memory is below NotableMemory.
 	Of int64 `codec:"o,omitempty"`
-	// Took is for how many milliseconds its node had it. It is only given with figures that come after the result.
+	// Took is how long the execution was on its node, in milliseconds. It is set only if the usage
+	// is reported after the result.
 	Took int64 `codec:"t,omitempty"`
-	// Starved says that the kernel has ended one of its processes because the machine had no more memory.
-	Starved bool `codec:"s,omitempty"`
+	// OOMKilled means that one of its processes was OOM-killed because the machine ran out of
+	// memory.
+	OOMKilled bool `codec:"s,omitempty"`
 }
 
-// NotableMemory is the least that placement cares about, in bytes. Tasks that use less cost it nothing.
+// NotableMemory is the minimum memory usage, in bytes, that placement takes into account. Tasks
+// that use less add no cost to placement.
 const NotableMemory = 64 << 20

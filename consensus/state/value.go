@@ -2,10 +2,10 @@ package state
 
 import "strings"
 
-// Value is an argument, a result or another value of user code: JSON text kept exactly as it was written, or the
-// key of a blob that holds it, with the things it refers to.
+// Value is an argument, a result or another value of user code. It holds JSON exactly as it was
+// written, or the key of a blob that contains the JSON, together with its references.
 type Value struct {
-	// Data is the JSON text. Empty when the value is in a blob; an absent value is the text null.
+	// Data is the JSON. It is empty if the value is in a blob. An absent value is encoded as null.
 	Data []byte `codec:"d,omitempty"`
 	// BlobKey is the lower-case hex SHA-256 of the JSON text, when it is held as a blob.
 	BlobKey string `codec:"k,omitempty"`
@@ -13,8 +13,8 @@ type Value struct {
 	Size int64 `codec:"s,omitempty"`
 	// References are what `{"type":"ref","index":i}` inside the data points at.
 	References []Reference `codec:"r,omitempty"`
-	// Key is the hex SHA-256 by which caches find equal arguments, where it is not that of the JSON text: dicts keep their
-	// order in the text, and are sorted for the key.
+	// Key is the hex SHA-256 by which caches match equal arguments, if it differs from the hash of
+	// the JSON: dicts keep their order in the JSON, but are sorted for the key.
 	Key string `codec:"h,omitempty"`
 	// Canonical is a key of the whole value, references included, that is the same in every
 	// process. It is set only where Key and the references are not. Older versions ignore it.
@@ -22,76 +22,86 @@ type Value struct {
 	// Local means that Canonical stands for a path in a directory of the calling step, such as its
 	// working directory. It must not be compared with the keys of other steps.
 	Local bool `codec:"l,omitempty"`
-	// Exact is a small value as Python pickles it, base64, where the JSON does not say its exact type. Of a larger value
-	// it is the last reference, a fragment of the format FormatExact.
+	// Exact is the base64-encoded Python pickle of a small value whose exact type the JSON does not
+	// express. For a larger value, the pickle is the last reference, a fragment with the format
+	// FormatExact.
 	Exact string `codec:"x,omitempty"`
-	// Sealed holds, encrypted, what tasks get in place of the rest, which people see, if there is a secret in the value.
+	// Sealed is set if the value contains a secret. It holds the encrypted value that tasks
+	// receive, while the other fields hold what users see.
 	Sealed *Value `codec:"e,omitempty"`
 }
 
-// FormatExact is the format of a fragment that is the whole value as Python pickles it. Value.Key covers it.
+// FormatExact is the format of a fragment that is the Python pickle of the whole value. Value.Key
+// covers it.
 const FormatExact = "exact"
 
-// The kinds of references that stand for something else than bytes. The first two can be waited for.
+// The kinds of references to something other than bytes. The first two can be waited for.
 const (
 	KindExecution = "execution"
 	KindInput     = "input"
 	KindAsset     = "asset"
 )
 
-// KindStream is that of a Wait for an item of a stream. Streams are no references: their ids stand in the data.
+// KindStream is the kind of a Wait for an item of a stream. Streams are not references: their IDs
+// are in the data.
 const KindStream = "stream"
 
-// Reference is one entry of Value.References, or, with Kind and ID alone, something that an execution waits for.
+// Reference is one entry of Value.References or, with only Kind and ID, something that an execution
+// waits for.
 type Reference struct {
 	// Kind is "execution", "input", "asset" or "fragment".
 	Kind string `codec:"k"`
 
-	// ID of an execution, input or asset; the next two of an execution.
+	// ID identifies an execution, input or asset. Module and Target are set for an execution.
 	ID     string `codec:"i"`
 	Module string `codec:"m,omitempty"`
 	Target string `codec:"t,omitempty"`
 
-	// Of a fragment: bytes beside the JSON, in a blob.
+	// For a fragment, which is binary data stored in a blob outside the JSON.
 	Format   string `codec:"f,omitempty"`
 	BlobKey  string `codec:"b,omitempty"`
 	Size     int64  `codec:"s,omitempty"`
 	Metadata []byte `codec:"x,omitempty"` // a JSON object, kept as it was written
 
-	// Of an asset, beside Size (of its files) and BlobKey (of their list): filled in by the scheduler.
+	// For an asset, along with Size (of its files) and BlobKey (of their list). The scheduler fills
+	// them in.
 	Name  string `codec:"n,omitempty"`
 	Count int    `codec:"c,omitempty"`
 }
 
-// ResultType says how an execution ended. The numbers are for ever: appended, never reused.
+// ResultType says how an execution ended. The values are stored: append new ones, and never reuse
+// one.
 type ResultType uint8
 
 const (
 	// ResultNone is the zero value: no result.
 	ResultNone ResultType = iota
-	// ResultValue: the target returned.
+	// ResultValue means that the target returned.
 	ResultValue
-	// ResultError: the target raised, or the node could not run it (type "internal").
+	// ResultError means that the target raised an exception, or that the node could not run it
+	// (type "internal").
 	ResultError
-	// ResultTimeout: the execution's own timeout passed.
+	// ResultTimeout means that the execution's own timeout expired.
 	ResultTimeout
-	// ResultAbandoned: its session was lost.
+	// ResultAbandoned means that its session was lost.
 	ResultAbandoned
-	// ResultCancelled: cancelled itself or through an ancestor.
+	// ResultCancelled means that it was cancelled, directly or through an ancestor.
 	ResultCancelled
-	// ResultRecurred: a recurrent step gave nothing, another attempt follows.
+	// ResultRecurred means that a recurrent step returned nothing, and another attempt follows.
 	ResultRecurred
-	// ResultDeferred: another call with the same key came to stand in its place before it was given away.
+	// ResultDeferred means that another call with the same key superseded it before it was
+	// assigned.
 	ResultDeferred
-	// ResultCached: an earlier call with the same cache key has its outcome, or will have it.
+	// ResultCached means that an earlier call with the same cache key provides, or will provide,
+	// its outcome.
 	ResultCached
-	// ResultSpawned: a call of a workflow, which became a run of its own.
+	// ResultSpawned means that it was a call of a workflow, which became a separate run.
 	ResultSpawned
-	// ResultSuspended: it gave its process up, another attempt follows.
+	// ResultSuspended means that it released its process, and another attempt follows.
 	ResultSuspended
 )
 
-// String is the name that clients see.
+// String returns the name that clients see.
 func (t ResultType) String() string {
 	switch t {
 	case ResultValue:
@@ -124,42 +134,47 @@ type Result struct {
 	Type  ResultType `codec:"t"`
 	Value *Value     `codec:"v,omitempty"`
 	Error *Error     `codec:"e,omitempty"`
-	// Reason says in a sentence why an execution was abandoned, cancelled or out of time; may be empty.
+	// Reason is a sentence that explains why an execution was abandoned, cancelled or timed out. It
+	// may be empty.
 	Reason string `codec:"w,omitempty"`
-	// Retry is the number of the attempt that follows this failure, recurrence or suspension; 0 = none.
+	// Retry is the number of the attempt that follows this failure, recurrence or suspension; 0 =
+	// none.
 	Retry int `codec:"n,omitempty"`
-	// Link is the execution whose outcome this one has (deferred, cached, spawned), "" for none.
+	// Link is the execution that provides this one's outcome (deferred, cached, spawned), or "" for
+	// none.
 	Link string `codec:"x,omitempty"`
 }
 
-// Failed tells whether the type is one that a retry may follow.
+// Failed reports whether a result of this type may be followed by a retry.
 func (t ResultType) Failed() bool {
 	return t == ResultError || t == ResultTimeout || t == ResultAbandoned
 }
 
-// Lost tells whether the execution ended with its node or process, without a word of its own.
+// Lost reports whether the execution ended with its node or process, without reporting a result
+// itself.
 func (r *Result) Lost() bool {
 	return r.Type == ResultAbandoned || r.Type == ResultError && r.Error != nil && r.Error.Vanished
 }
 
-// Error is what a target raised.
+// Error is an exception that a target raised.
 type Error struct {
 	// Type is the fully qualified name of the exception, kept verbatim.
 	Type    string  `codec:"t"`
 	Message string  `codec:"m"`
 	Frames  []Frame `codec:"f,omitempty"`
-	// Retryable is nil where no retry filter was configured.
+	// Retryable is nil if no retry filter was configured.
 	Retryable *bool `codec:"r,omitempty"`
-	// Vanished: the process ended without a word of the target's own.
+	// Vanished means that the process exited without the target reporting a result.
 	Vanished bool `codec:"va,omitempty"`
-	// Exact holds the arguments and attributes of the exception as Python pickles them, base64.
+	// Exact is the base64-encoded Python pickle of the exception's arguments and attributes.
 	Exact string `codec:"x,omitempty"`
-	// Where says which step raised it, and on which node, for the tracebacks of those that wait for it.
+	// Where names the step and node that raised the exception, for the tracebacks of the executions
+	// that wait for it.
 	Where string `codec:"w,omitempty"`
 }
 
-// Frame is one line of a traceback, outermost first. Without a File it is a line of text (Code), or begins the frames of the
-// step that Name describes.
+// Frame is one line of a traceback, outermost first. Without a File it is a line of text (Code), or
+// begins the frames of the step that Name describes.
 type Frame struct {
 	File string `codec:"f"`
 	Line int    `codec:"l"`
@@ -167,7 +182,8 @@ type Frame struct {
 	Code string `codec:"c,omitempty"`
 }
 
-// Summary is the name of the exception without its module, and its message. An error that no exception has caused is its message alone.
+// Summary returns the name of the exception without its module, followed by its message. For an
+// error not caused by an exception, it returns only the message.
 func (e *Error) Summary() string {
 	if e.Type == "internal" {
 		return e.Message

@@ -5,33 +5,34 @@ import (
 	"strings"
 )
 
-// View reads the state as of one index. It is a plain pointer into immutable trees: cheap to take, never changing,
-// safe for concurrent readers.
+// View reads the state as of one index. It is a plain pointer into immutable trees, so it is cheap
+// to create, never changes, and is safe for concurrent readers.
 type View struct {
 	txn *txn
-	// watch collects what is read, for Changed; nil if nothing watches.
+	// watch records what is read, for Changed. It is nil if the view is not watching.
 	watch   *Watch
-	watches *watches // nil if nothing can watch
-	// packed says where packed runs may be; nil if it is not needed.
+	watches *watches // nil if watching is not supported
+	// packed locates packed runs. It is nil if not needed.
 	packed *packIndex
-	// beside has more rows, see Beside; nil for none.
+	// beside provides additional rows (see Beside), or is nil.
 	beside *View
 }
 
-// Index of the last effects entry that the view contains.
+// Index returns the index of the last effects entry that the view contains.
 func (v *View) Index() uint64 { return v.Meta().Index }
 
-// Time is the view's log time, milliseconds.
+// Time returns the view's log time in milliseconds.
 func (v *View) Time() int64 { return v.Meta().Time }
 
-// Watching gives the same view with a memory of what is read through it; wait for a change with Changed.
+// Watching returns a copy of the view that records what is read through it. Use Changed to wait for
+// a change.
 func (v *View) Watching() *View {
 	watching := *v
 	watching.watch = &Watch{v.watches, v.Index(), map[topic]bool{}}
 	return &watching
 }
 
-// Changed is to be waited on until anything that was read through a Watching view has changed since.
+// Changed returns a Watch that fires once anything read through a Watching view has changed.
 func (v *View) Changed() *Watch { return v.watch }
 
 func one[T Row](v *View, t Table, index, key string) T {
@@ -44,7 +45,7 @@ func one[T Row](v *View, t Table, index, key string) T {
 	return as[T](r)
 }
 
-// as gives the zero of T for no row.
+// as converts r to T, returning the zero value if r is nil.
 func as[T Row](r Row) (row T) {
 	if r != nil {
 		row = r.(T)
@@ -66,12 +67,13 @@ func last[T Row](v *View, t Table, index, prefix string) (row T) {
 	return row
 }
 
-// walk goes through the rows whose index key starts with prefix, from the key `from` on ("" = from the first).
+// walk iterates over the rows whose index key starts with prefix, starting at the key from ("" = at
+// the first).
 func walk[T Row](v *View, t Table, index, prefix, from string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		n, more := t.tree(index), true
 		v.watch.add(topicOfAll(n, prefix))
-		if tr := v.txn.walked(n); tr != nil {
+		if tr := v.txn.treeForWalk(n); tr != nil {
 			tr.Ascend(entry{key: max(prefix, from)}, func(e entry) bool {
 				if !strings.HasPrefix(e.key, prefix) {
 					return false
@@ -86,8 +88,8 @@ func walk[T Row](v *View, t Table, index, prefix, from string) iter.Seq[T] {
 	}
 }
 
-// walkBack goes backwards through the rows of an index whose keys are prefix + be8(number) + id, from those below
-// (before, id) on; before 0 starts at the end.
+// walkBack iterates backward over the rows of an index whose keys are prefix + be8(number) + id,
+// starting below (before, id). If before is 0, it starts at the end.
 func walkBack[T Row](v *View, t Table, index, prefix string, before int64, id string) iter.Seq[T] {
 	bound := prefix + "\xff"
 	if before > 0 {
@@ -96,13 +98,14 @@ func walkBack[T Row](v *View, t Table, index, prefix string, before int64, id st
 	return descend[T](v, t, index, prefix, bound)
 }
 
-// descend goes backwards through the rows whose index key starts with prefix, from those below a key on. What follows a prefix in a
-// key never begins with 0xff: it is text or a number that is not negative.
+// descend iterates backward over the rows whose index key starts with prefix, starting with the
+// first key less than below. The part of a key after a prefix never begins with 0xff, because it is
+// a string or a non-negative number.
 func descend[T Row](v *View, t Table, index, prefix, below string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		n, more := t.tree(index), true
 		v.watch.add(topicOfAll(n, prefix))
-		if tr := v.txn.walked(n); tr != nil {
+		if tr := v.txn.treeForWalk(n); tr != nil {
 			tr.Descend(entry{key: below}, func(e entry) bool {
 				if e.key == below {
 					return true

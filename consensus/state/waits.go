@@ -2,43 +2,46 @@ package state
 
 import "iter"
 
-// WaitMode says when an execution that waits for others may start. The numbers are for ever.
+// WaitMode determines when an execution that waits for others may start. The values must never
+// change.
 type WaitMode uint8
 
 const (
-	// WaitNone: it waits for nothing.
+	// WaitNone means that the execution waits for nothing.
 	WaitNone WaitMode = iota
-	// WaitAll: when all that the listed arguments of its step refer to is final, and what the values found there refer to, and
-	// so on. Its rows are what of that is known not to be.
+	// WaitAll means that it starts when everything that the listed arguments of its step refer to
+	// is final, including, recursively, what the resulting values refer to. Its Wait rows name what
+	// is known not to be final yet.
 	WaitAll
-	// WaitAny: when one of those in its rows is final. The other rows stay until what they name is final too.
+	// WaitAny means that it starts when the subject of any of its Wait rows is final. The other
+	// rows remain until their subjects are final too.
 	WaitAny
 )
 
-// Wait says that an execution waits for something. It is found from what is waited for, so the cost of an end grows only with the number of
-// executions that wait for it.
+// Wait records that an execution is waiting for something. It is indexed by the awaited object, so
+// the cost of a completion grows only with the number of executions waiting for it.
 type Wait struct {
 	rowCommon
 	Execution string `codec:"e"`
-	// Kind and On name it, like a Reference.
+	// Kind and On identify the awaited object, as in a Reference.
 	Kind string `codec:"k"`
 	On   string `codec:"o"`
-	// Item of a stream that has to be there, or the stream has to end.
+	// Item is the awaited item of a stream. The wait also ends if the stream does.
 	Item int64 `codec:"n,omitempty"`
 }
 
 func (*Wait) table() Table  { return TableWaits }
 func (w *Wait) key() string { return join(w.Execution, w.Kind, w.On) }
 
-// HasWait tells whether the row is there.
+// HasWait reports whether a wait with the key of w exists.
 func (v *View) HasWait(w *Wait) bool { return one[*Wait](v, TableWaits, "id", w.key()) != nil }
 
-// Waits walks what an execution waits for.
+// Waits walks the waits of an execution.
 func (v *View) Waits(e ExecutionID) iter.Seq[*Wait] {
 	return walk[*Wait](v, TableWaits, "id", join(e.String()), "")
 }
 
-// Waiters walks the waits for something.
+// Waiters walks the waits for the given object.
 func (v *View) Waiters(kind, on string) iter.Seq[*Wait] {
 	return walk[*Wait](v, TableWaits, "on", join(kind, on), "")
 }
@@ -48,5 +51,5 @@ func (v *View) AwaitedStreams() iter.Seq[*Wait] {
 	return walk[*Wait](v, TableWaits, "on", join(KindStream), "")
 }
 
-// AnyWaits tells whether anything waits at all.
+// AnyWaits reports whether any wait exists.
 func (v *View) AnyWaits() bool { return first[*Wait](v, TableWaits, "id", "") != nil }

@@ -6,23 +6,25 @@ import (
 	"sync"
 )
 
-// remembered is how many changes of the past are known: a watch of what was read before those fires at once.
-const remembered = 1 << 13
+// watchHistory is the number of past changes that are retained. A watch on a read that is older
+// than those fires immediately.
+const watchHistory = 1 << 13
 
-// topic is what can be watched: the rows whose keys in an index begin with the same part, up to the first NUL, or all of an index.
+// topic is the unit of watching: either the rows whose keys in an index are equal up to the first
+// NUL, or a whole index.
 type topic struct {
 	index int
 	part  string
 	all   bool
 }
 
-// topicOf is the topic of a key.
+// topicOf returns the topic of a key.
 func topicOf(index int, key string) topic {
 	part, _, _ := strings.Cut(key, "\x00")
 	return topic{index: index, part: part}
 }
 
-// topicOfAll is the topic that has all keys with a prefix.
+// topicOfAll returns the topic that covers all keys with a prefix.
 func topicOfAll(index int, prefix string) topic {
 	part, _, whole := strings.Cut(prefix, "\x00")
 	if !whole {
@@ -31,10 +33,10 @@ func topicOfAll(index int, prefix string) topic {
 	return topic{index: index, part: part}
 }
 
-// Watch is a memory of what was read, to wait until some of it changes.
+// Watch records what was read, in order to wait until some of it changes.
 type Watch struct {
 	watches *watches
-	since   uint64 // the index of what was read
+	since   uint64 // the state index at which it was read
 	topics  map[topic]bool
 }
 
@@ -44,66 +46,69 @@ func (w *Watch) add(t topic) {
 	}
 }
 
-// Wait returns nil when something that was read has changed, or may have, else ctx's error.
+// Wait returns nil once something that was read has, or may have, changed. If ctx is done first, it
+// returns ctx's error.
 func (w *Watch) Wait(ctx context.Context) error {
-	bell := w.watches.hang(w)
-	defer w.watches.unhang(w, bell)
+	ch := w.watches.subscribe(w)
+	defer w.watches.unsubscribe(w, ch)
 	select {
-	case <-bell:
+	case <-ch:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// watches are the waits for changes.
+// watches tracks the watches that are waiting for changes.
 type watches struct {
 	mu sync.Mutex // guards the rest
-	// past is a ring of what changed, the oldest at next once it is full.
+	// past is a ring buffer of changes. Once it is full, the oldest is at next.
 	past []touched
 	next int
-	// forgotten is the last index of which not all changes are in past.
+	// forgotten is the last index whose changes are not all in past.
 	forgotten uint64
-	// bells have room for one, so that ringing never waits.
-	bells map[topic]map[chan struct{}]bool
+	// The channels in subscribers have capacity 1, so that notifying never blocks.
+	subscribers map[topic]map[chan struct{}]bool
 }
 
 type touched struct {
 	topic topic
-	index uint64 // of the state
+	index uint64 // the state index
 }
 
-func newWatches() *watches { return &watches{bells: map[topic]map[chan struct{}]bool{}} }
+func newWatches() *watches { return &watches{subscribers: map[topic]map[chan struct{}]bool{}} }
 
-// hang gives a channel that is rung at the next change of what was read, or has been already.
-func (w *watches) hang(of *Watch) chan struct{} {
-	bell := make(chan struct{}, 1)
+// subscribe returns a channel that receives a value at the next change to what was read, or
+// immediately if it has already changed.
+func (w *watches) subscribe(of *Watch) chan struct{} {
+	ch := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.changed(of) {
-		bell <- struct{}{}
-		return bell
+		ch <- struct{}{}
+		return ch
 	}
 	for t := range of.topics {
-		if w.bells[t] == nil {
-			w.bells[t] = map[chan struct{}]bool{}
+		if w.subscribers[t] == nil {
+			w.subscribers[t] = map[chan struct{}]bool{}
 		}
-		w.bells[t][bell] = true
+		w.subscribers[t][ch] = true
 	}
-	return bell
+	return ch
 }
 
-func (w *watches) unhang(of *Watch, bell chan struct{}) {
+func (w *watches) unsubscribe(of *Watch, ch chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for t := range of.topics {
-		if delete(w.bells[t], bell); len(w.bells[t]) == 0 {
-			delete(w.bells, t)
+		if delete(w.subscribers[t], ch); len(w.subscribers[t]) == 0 {
+			delete(w.subscribers, t)
 		}
 	}
 }
 
-// changed tells whether something has changed since it was read, or may have. mu is held.
+// changed reports whether something has, or may have, changed since it was read. The caller must
+// hold mu.
 func (w *watches) changed(of *Watch) bool {
 	if of.since < w.forgotten {
 		return true
@@ -120,40 +125,40 @@ func (w *watches) changed(of *Watch) bool {
 	return false
 }
 
-// touch rings for what has changed at an index of the state.
+// touch notifies the subscribers of the topics that changed at a state index.
 func (w *watches) touch(index uint64, topics []topic) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, t := range topics {
-		if len(w.past) < remembered {
+		if len(w.past) < watchHistory {
 			w.past = append(w.past, touched{t, index})
-			w.next = len(w.past) % remembered
+			w.next = len(w.past) % watchHistory
 		} else {
 			w.forgotten = w.past[w.next].index
 			w.past[w.next] = touched{t, index}
-			w.next = (w.next + 1) % remembered
+			w.next = (w.next + 1) % watchHistory
 		}
-		w.ring(t)
-		w.ring(topic{index: t.index, all: true})
+		w.notify(t)
+		w.notify(topic{index: t.index, all: true})
 	}
 }
 
-// forget rings for everything: the state is another one.
-func (w *watches) forget(index uint64) {
+// reset clears the history and notifies all subscribers, after the state has been replaced.
+func (w *watches) reset(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.past, w.next, w.forgotten = nil, 0, index
-	for t := range w.bells {
-		w.ring(t)
+	for t := range w.subscribers {
+		w.notify(t)
 	}
 }
 
-// ring rings the bells of a topic. mu is held.
-func (w *watches) ring(t topic) {
-	for bell := range w.bells[t] {
+// notify notifies the subscribers of a topic. The caller must hold mu.
+func (w *watches) notify(t topic) {
+	for ch := range w.subscribers[t] {
 		select {
-		case bell <- struct{}{}:
-		default: // it rings
+		case ch <- struct{}{}:
+		default: // already notified
 		}
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 )
 
-// fires tells whether a watch fires now.
+// fires reports whether a watch fires now.
 func fires(t *testing.T, w *Watch) bool {
 	t.Helper()
-	bell := w.watches.hang(w)
-	defer w.watches.unhang(w, bell)
+	bell := w.watches.subscribe(w)
+	defer w.watches.unsubscribe(w, bell)
 	select {
 	case <-bell:
 		return true
@@ -52,7 +52,7 @@ func TestWatchesFireOnWhatWasRead(t *testing.T) {
 	}
 	v := s.View().Watching()
 	v.Run("R9")
-	for i := range remembered {
+	for i := range watchHistory {
 		commit(t, s, 5, put(exec(fmt.Sprint("Q", i), 1)))
 	}
 	if !fires(t, v.Changed()) {
@@ -113,8 +113,8 @@ func TestWaitersAreWoken(t *testing.T) {
 			t.Errorf("%s was woken", got)
 		}
 		synctest.Wait()
-		if len(s.watches.bells) > 0 {
-			t.Errorf("%d bells hang", len(s.watches.bells))
+		if len(s.watches.subscribers) > 0 {
+			t.Errorf("%d bells hang", len(s.watches.subscribers))
 		}
 	})
 }

@@ -2,23 +2,25 @@ package state
 
 import "iter"
 
-// Webhook is an address at which a request from outside starts a workflow.
+// Webhook is an endpoint at which an external request starts a workflow.
 type Webhook struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Name      string `codec:"n"`
-	// ID is the random part of its address.
+	// ID is the random part of its URL.
 	ID    string       `codec:"id"`
 	Terms WebhookTerms `codec:"te"`
-	// Sealed is the encrypted secret (node/secret/vault). A hash would not do, because signatures are checked with it.
+	// Sealed is the encrypted secret (node/secret/vault). A hash would not suffice, because the
+	// secret is needed to verify signatures.
 	Sealed []byte `codec:"v"`
-	// SetAt is when it got that secret, and SetBy from whom. All times are log time, milliseconds.
+	// SetAt is when the secret was set, and SetBy by whom. All times are log times in milliseconds.
 	SetAt int64  `codec:"t"`
 	SetBy string `codec:"b,omitempty"`
 	// PausedAt is 0 unless it is paused.
 	PausedAt int64  `codec:"p,omitempty"`
 	PausedBy string `codec:"pb,omitempty"`
-	// UsedAt is when it last accepted a request, Outcome what came of that, and Run the latest run that it has started.
+	// UsedAt is when it last accepted a request, Outcome the outcome of that request, and Run the
+	// latest run that it has started.
 	UsedAt  int64  `codec:"u,omitempty"`
 	Outcome string `codec:"o,omitempty"`
 	Run     string `codec:"r,omitempty"`
@@ -29,7 +31,8 @@ type Webhook struct {
 	RefusedAt int64  `codec:"x,omitempty"`
 	Refusal   string `codec:"xw,omitempty"`
 	// LimitedAt is when the rate limit refused an authenticated sender. RejectedAt is when one was
-	// refused for another reason, Rejection. Each change raises an alert, so they change only hourly.
+	// refused for another reason, Rejection. Each change raises an alert, so they change only
+	// hourly.
 	LimitedAt  int64  `codec:"la,omitempty"`
 	RejectedAt int64  `codec:"ja,omitempty"`
 	Rejection  string `codec:"jw,omitempty"`
@@ -38,17 +41,19 @@ type Webhook struct {
 	Started  int   `codec:"c,omitempty"`
 }
 
-// WebhookTerms say what a webhook starts, and how.
+// WebhookTerms defines what a webhook starts, and how.
 type WebhookTerms struct {
 	Module string `codec:"m"`
 	Target string `codec:"t"`
-	// Body is the parameter that gets the whole body. If it is "", the fields of the body are the arguments.
+	// Body is the parameter that receives the whole body. If it is "", the fields of the body are
+	// the arguments.
 	Body string `codec:"b,omitempty"`
-	// Headers has the names of headers, by the parameters that get their values.
+	// Headers maps parameters to the names of the headers whose values they receive.
 	Headers Labels `codec:"h,omitempty"`
-	// Wait is how long the answer waits for the result, milliseconds.
+	// Wait is how long the response waits for the result, in milliseconds.
 	Wait int64 `codec:"w,omitempty"`
-	// PerMinute bounds the runs that it starts, and MaxSize the bytes of a body.
+	// PerMinute is the rate limit on the runs that it starts, and MaxSize the maximum size of a
+	// body in bytes.
 	PerMinute int   `codec:"r"`
 	MaxSize   int64 `codec:"s"`
 	// Sender, Signature and DeliveryID say how requests are authenticated and identified. They are
@@ -61,20 +66,20 @@ type WebhookTerms struct {
 func (*Webhook) table() Table  { return TableWebhooks }
 func (h *Webhook) key() string { return join(h.Workspace, h.Name) }
 
-// Webhook reads one by its name, nil if there is none.
+// Webhook returns the named webhook, or nil if there is none.
 func (v *View) Webhook(workspace, name string) *Webhook {
 	return one[*Webhook](v, TableWebhooks, "id", join(workspace, name))
 }
 
-// WebhookAt reads one by the id in its address, nil if there is none.
+// WebhookAt returns the webhook with the given ID in its URL, or nil if there is none.
 func (v *View) WebhookAt(id string) *Webhook { return one[*Webhook](v, TableWebhooks, "address", id) }
 
-// Webhooks walks those of a workspace by name.
+// Webhooks walks the webhooks of a workspace by name.
 func (v *View) Webhooks(workspace string) iter.Seq[*Webhook] {
 	return walk[*Webhook](v, TableWebhooks, "id", join(workspace), "")
 }
 
-// AllWebhooks walks those of all workspaces.
+// AllWebhooks walks the webhooks of all workspaces.
 func (v *View) AllWebhooks() iter.Seq[*Webhook] {
 	return walk[*Webhook](v, TableWebhooks, "id", "", "")
 }

@@ -2,30 +2,34 @@ package state
 
 import "iter"
 
-// WorkspaceState is where a workspace stands: one of the texts below, which are for ever.
+// WorkspaceState is the state of a workspace. It is one of the strings below, which must never
+// change.
 type WorkspaceState = string
 
 const (
-	// WorkspaceActive: what is queued is given to agents.
+	// WorkspaceActive means that queued executions are assigned to agents.
 	WorkspaceActive WorkspaceState = "active"
-	// WorkspacePaused: nothing new is given away; what runs goes on.
+	// WorkspacePaused means that nothing new is assigned, while running executions continue.
 	WorkspacePaused WorkspaceState = "paused"
-	// WorkspaceArchived: it takes nothing any more, for ever; its history can be read, its name is free.
+	// WorkspaceArchived means that the workspace permanently accepts nothing. Its history can still
+	// be read, and its name can be reused.
 	WorkspaceArchived WorkspaceState = "archived"
 )
 
-// Workspace is a named room for runs. Its id stays, its name may change.
+// Workspace is a named container for runs. Its ID is fixed, but its name may change.
 type Workspace struct {
 	rowCommon
 	ID      string `codec:"id"`
 	Project string `codec:"p"`
 	// Name is unique among the workspaces of the project that are not archived.
 	Name string `codec:"n"`
-	// Base is the id of the workspace that it inherits from, "" for none; never a cycle, never an archived one.
+	// Base is the ID of the workspace that it inherits from, or "" for none. Bases never form a
+	// cycle and are never archived.
 	Base      string         `codec:"b,omitempty"`
 	State     WorkspaceState `codec:"s"`
 	CreatedAt int64          `codec:"c"`
-	// PausedAt is the log time of the pause, 0 for none or an older one; PausedBy names who has paused it.
+	// PausedAt is the log time of the pause, or 0 for none or an older one. PausedBy is who paused
+	// it.
 	PausedAt int64  `codec:"pa,omitempty"`
 	PausedBy string `codec:"pb,omitempty"`
 }
@@ -33,15 +37,16 @@ type Workspace struct {
 func (*Workspace) table() Table  { return TableWorkspaces }
 func (w *Workspace) key() string { return w.ID }
 
-// Live tells whether the workspace is not archived.
+// Live reports whether the workspace is not archived.
 func (w *Workspace) Live() bool { return w.State != WorkspaceArchived }
 
-// Workspace reads a workspace by id, archived or not, nil when there is none.
+// Workspace returns the workspace with the given ID, archived or not, or nil if there is none.
 func (v *View) Workspace(id string) *Workspace {
 	return one[*Workspace](v, TableWorkspaces, "id", id)
 }
 
-// WorkspaceByName finds the workspace of a project that has the name now, nil when there is none. Archived ones have none.
+// WorkspaceByName returns the workspace of a project that currently has the name, or nil if there
+// is none. It does not find archived workspaces.
 func (v *View) WorkspaceByName(project, name string) *Workspace {
 	return first[*Workspace](v, TableWorkspaces, "name", join(project, name))
 }
@@ -51,7 +56,7 @@ func (v *View) Workspaces(project string) iter.Seq[*Workspace] {
 	return walk[*Workspace](v, TableWorkspaces, "name", join(project), "")
 }
 
-// AllWorkspaces walks a project's workspaces by id, the archived ones too.
+// AllWorkspaces walks a project's workspaces by ID, including archived ones.
 func (v *View) AllWorkspaces(project string) iter.Seq[*Workspace] {
 	return walk[*Workspace](v, TableWorkspaces, "project", join(project), "")
 }
@@ -61,7 +66,7 @@ func (v *View) BasedOn(id string) iter.Seq[*Workspace] {
 	return walk[*Workspace](v, TableWorkspaces, "base", join(id), "")
 }
 
-// Project is that of a workspace, "" for an unknown one.
+// Project returns the project of a workspace, or "" if the workspace is unknown.
 func (v *View) Project(workspace string) string {
 	if w := v.Workspace(workspace); w != nil {
 		return w.Project
@@ -69,7 +74,7 @@ func (v *View) Project(workspace string) string {
 	return ""
 }
 
-// Lineage walks a workspace, its base, the base of that, and so on: what it inherits from, nearest first.
+// Lineage walks a workspace and then the workspaces that it inherits from, nearest first.
 func (v *View) Lineage(id string) iter.Seq[*Workspace] {
 	return func(yield func(*Workspace) bool) {
 		for w := v.Workspace(id); w != nil; w = v.Workspace(w.Base) {
@@ -80,7 +85,7 @@ func (v *View) Lineage(id string) iter.Seq[*Workspace] {
 	}
 }
 
-// Inherits tells whether a workspace is the ancestor or based on it, directly or not.
+// Inherits reports whether a workspace is ancestor or is based on it, directly or indirectly.
 func (v *View) Inherits(id, ancestor string) bool {
 	for w := range v.Lineage(id) {
 		if w.ID == ancestor {

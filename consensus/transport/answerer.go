@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Answerer answers the questions that other nodes ask.
+// Answerer is the server for questions (RPCs) from other nodes.
 type Answerer struct {
 	questions net.Listener
 	logger    hclog.Logger
@@ -21,8 +21,9 @@ type Answerer struct {
 	closed bool
 }
 
-// Answer answers the questions that arrive at the peer port until the Answerer is stopped. from is the node that asks, as its certificate
-// says. An error closes its connection.
+// Answer serves the questions that arrive at the peer port until the Answerer is stopped. from is
+// the calling node, as identified by its certificate. If reply returns an error, the connection is
+// closed.
 func (m *Mux) Answer(reply func(from string, question []byte) (answer any, err error)) *Answerer {
 	a := &Answerer{questions: m.subs[protoQuestion], logger: m.logger, reply: reply, conns: map[net.Conn]struct{}{}}
 	a.wg.Go(a.accept)
@@ -46,7 +47,7 @@ func (a *Answerer) accept() {
 	}
 }
 
-// Stop closes the connections and waits.
+// Stop closes the connections and waits for their goroutines to exit.
 func (a *Answerer) Stop() {
 	a.mu.Lock()
 	a.closed = true

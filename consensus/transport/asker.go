@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	maxPending  = 64              // questions that one node may leave open
-	redialAfter = 3 * time.Second // a node that owes answers for so long gets a new connection
+	maxPending  = 64              // maximum unanswered questions per node
+	redialAfter = 3 * time.Second // reconnect to a node that has left questions unanswered this long
 	redialPause = 50 * time.Millisecond
 )
 
-// Asker puts questions to other nodes over connections that stay.
+// Asker sends questions (RPCs) to other nodes over persistent connections.
 type Asker struct {
 	dialer Dialer
 	lookup func(id string) (string, bool)
@@ -28,12 +28,13 @@ type Asker struct {
 	closed  bool
 }
 
-// NewAsker returns an Asker, which must be stopped. lookup says where the peer port of a node is now.
+// NewAsker returns an Asker, which must be stopped. lookup returns the current address of a node's
+// peer port.
 func NewAsker(d Dialer, lookup func(id string) (addr string, ok bool)) *Asker {
 	return &Asker{dialer: d, lookup: lookup, targets: map[string]*target{}}
 }
 
-// Stop closes the connections and waits.
+// Stop closes the connections and waits for their goroutines to exit.
 func (a *Asker) Stop() {
 	a.mu.Lock()
 	a.closed = true
@@ -44,8 +45,8 @@ func (a *Asker) Stop() {
 	a.wg.Wait()
 }
 
-// Ask puts a question to one node and reads the answer into a variable. Both are JSON objects. The answer is to this very question: it was
-// made after Ask was called.
+// Ask sends a question to one node and decodes the response into answer. Both are JSON objects. The
+// response is to this specific question, so it was produced after Ask was called.
 func (a *Asker) Ask(ctx context.Context, id string, question, answer any) error {
 	a.mu.Lock()
 	if a.closed {
@@ -72,32 +73,32 @@ func (a *Asker) Ask(ctx context.Context, id string, question, answer any) error 
 	return nil
 }
 
-// target is a node that is asked.
+// target is a node to which questions are sent.
 type target struct {
 	a       *Asker
 	id      string
-	dialing chan struct{} // full while a connection is made
+	dialing chan struct{} // full while a dial is in progress
 
 	mu      sync.Mutex // guards the rest
-	line    *line
+	conn    *rpcConn
 	failed  time.Time
 	failure error
 }
 
 func (t *target) drop() {
 	t.mu.Lock()
-	l := t.line
+	l := t.conn
 	t.mu.Unlock()
 	if l != nil {
 		l.fail(net.ErrClosed)
 	}
 }
 
-func (t *target) usable() (*line, error) {
+func (t *target) usable() (*rpcConn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.line != nil && t.line.alive() {
-		return t.line, nil
+	if t.conn != nil && t.conn.alive() {
+		return t.conn, nil
 	}
 	if t.failure != nil && time.Since(t.failed) < redialPause {
 		return nil, t.failure
@@ -105,7 +106,7 @@ func (t *target) usable() (*line, error) {
 	return nil, nil
 }
 
-func (t *target) connected(ctx context.Context) (*line, error) {
+func (t *target) connected(ctx context.Context) (*rpcConn, error) {
 	if l, err := t.usable(); l != nil || err != nil {
 		return l, err
 	}
@@ -121,11 +122,11 @@ func (t *target) connected(ctx context.Context) (*line, error) {
 	l, err := t.dial(ctx)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.line, t.failure, t.failed = l, err, time.Now()
+	t.conn, t.failure, t.failed = l, err, time.Now()
 	return l, err
 }
 
-func (t *target) dial(ctx context.Context) (*line, error) {
+func (t *target) dial(ctx context.Context) (*rpcConn, error) {
 	addr, ok := t.a.lookup(t.id)
 	if !ok {
 		return nil, fmt.Errorf("no address is known for the node %s: gossip has not seen it", t.id)
@@ -134,7 +135,7 @@ func (t *target) dial(ctx context.Context) (*line, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &line{conn: c, pending: map[uint64]chan []byte{}}
+	l := &rpcConn{conn: c, pending: map[uint64]chan []byte{}}
 	t.a.mu.Lock()
 	defer t.a.mu.Unlock()
 	if t.a.closed {
@@ -145,33 +146,33 @@ func (t *target) dial(ctx context.Context) (*line, error) {
 	return l, nil
 }
 
-// line is one connection with its open questions.
-type line struct {
+// rpcConn is one connection with its pending questions.
+type rpcConn struct {
 	conn net.Conn
 	wmu  sync.Mutex // held while a frame is written
 
-	mu      sync.Mutex // guards the rest
-	seq     uint64
-	pending map[uint64]chan []byte
-	owing   time.Time // since when the node owes answers without having sent one; zero after each answer
-	err     error
+	mu           sync.Mutex // guards the rest
+	seq          uint64
+	pending      map[uint64]chan []byte
+	waitingSince time.Time // start of the wait for the next answer; zero after each answer
+	err          error
 }
 
-func (l *line) alive() bool {
+func (l *rpcConn) alive() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.err == nil
 }
 
-func (l *line) roundTrip(ctx context.Context, question any) ([]byte, error) {
+func (l *rpcConn) roundTrip(ctx context.Context, question any) ([]byte, error) {
 	ch := make(chan []byte, 1)
 	l.mu.Lock()
 	if l.err != nil || len(l.pending) >= maxPending {
 		defer l.mu.Unlock()
 		return nil, errors.Join(l.err, errors.New("the connection is gone or owes too many answers"))
 	}
-	if l.owing.IsZero() {
-		l.owing = time.Now()
+	if l.waitingSince.IsZero() {
+		l.waitingSince = time.Now()
 	}
 	l.seq++
 	seq := l.seq
@@ -198,18 +199,19 @@ func (l *line) roundTrip(ctx context.Context, question any) ([]byte, error) {
 	}
 }
 
-// forget gives one question up. A node that has said nothing for long gets a new connection, to the address that it has by then.
-func (l *line) forget(seq uint64) {
+// forget abandons one question. If the node has been silent for too long, it closes the connection,
+// so that the next one uses the node's current address.
+func (l *rpcConn) forget(seq uint64) {
 	l.mu.Lock()
 	delete(l.pending, seq)
-	silent := !l.owing.IsZero() && time.Since(l.owing) > redialAfter
+	silent := !l.waitingSince.IsZero() && time.Since(l.waitingSince) > redialAfter
 	l.mu.Unlock()
 	if silent {
 		l.fail(errors.New("no answer for too long"))
 	}
 }
 
-func (l *line) read() {
+func (l *rpcConn) read() {
 	r := bufio.NewReader(l.conn)
 	for {
 		seq, answer, err := readNumbered(r)
@@ -218,7 +220,7 @@ func (l *line) read() {
 			return
 		}
 		l.mu.Lock()
-		l.owing = time.Time{}
+		l.waitingSince = time.Time{}
 		ch, ok := l.pending[seq]
 		delete(l.pending, seq)
 		l.mu.Unlock()
@@ -228,7 +230,7 @@ func (l *line) read() {
 	}
 }
 
-func (l *line) fail(err error) {
+func (l *rpcConn) fail(err error) {
 	l.mu.Lock()
 	if l.err == nil {
 		l.err = err

@@ -52,7 +52,8 @@ func TestAnswererSurvivesNonsense(t *testing.T) {
 	})
 }
 
-// Anything that arrives at a peer port is refused or read. Nothing panics, and nothing large is made of little.
+// Anything that arrives at a peer port is refused or read. Nothing panics, and nothing large is
+// made of little.
 func FuzzReadFrame(f *testing.F) {
 	var good bytes.Buffer
 	if err := writeNumbered(&good, 7, greeting{Text: "hello"}); err != nil {

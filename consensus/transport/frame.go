@@ -11,8 +11,9 @@ import (
 //
 //	uint32 length, big endian | that many bytes of JSON
 //
-// A connection for questions carries frames with questions one way and answers the other. Both are objects that begin with
-// "seq": an answer repeats the number of its question. Answers may come in any order.
+// A connection for questions carries frames with questions one way and answers the other. Both are
+// objects that begin with "seq": an answer repeats the number of its question. Answers may come in
+// any order.
 
 const maxFrame = 64 << 10
 
@@ -54,7 +55,7 @@ func readBody(r io.Reader) ([]byte, error) {
 	return body, err
 }
 
-// writeNumbered writes an object with a number before its other fields.
+// writeNumbered writes an object with a sequence number before its other fields.
 func writeNumbered(w io.Writer, seq uint64, object any) error {
 	fields, err := json.Marshal(object)
 	if err != nil {
@@ -67,7 +68,7 @@ func writeNumbered(w io.Writer, seq uint64, object any) error {
 	return writeBody(w, append(body, fields[1:]...))
 }
 
-// readNumbered reads an object, and its number apart from the rest.
+// readNumbered reads an object and also returns its sequence number.
 func readNumbered(r io.Reader) (seq uint64, object []byte, err error) {
 	if object, err = readBody(r); err != nil {
 		return 0, nil, err

@@ -15,8 +15,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// Nodes speak TLS 1.3 with each other. Both sides show a certificate of their mesh, which names their node, and the protocol that
-// they agree on (ALPN) says what the connection carries.
+// Nodes communicate over TLS 1.3. Both sides present a certificate of their mesh that identifies
+// their node, and the negotiated protocol (ALPN) determines what the connection carries.
 const (
 	protoRaft     = "coflux-raft"      // Raft's own RPC
 	protoQuestion = "coflux-questions" // small questions with one answer each: asker.go
@@ -29,12 +29,12 @@ const tlsMark byte = 0x16
 // handshakeTimeout bounds a handshake, on both sides.
 const handshakeTimeout = 5 * time.Second
 
-// Credentials are how a node proves to the others of its mesh which one it is, and how it recognises them.
+// Credentials authenticate a node to the other nodes of its mesh, and verify their identities.
 type Credentials struct {
 	node string
 
 	mu        sync.Mutex // guards the rest
-	accepted  []accepted // the first one is shown to others
+	accepted  []accepted // the first one is presented to peers
 	connected map[*peerConn]struct{}
 }
 
@@ -45,19 +45,20 @@ type accepted struct {
 	holder    *trust.Holder
 }
 
-// Authority is the certificate authority of the mesh with this secret.
+// Authority returns the certificate authority of the mesh with this secret.
 func (s Secret) Authority() (*trust.Authority, error) { return trust.NewAuthority(s.Key("authority")) }
 
-// Credentials are those of the node with this id.
+// Credentials returns the credentials of the node with the given ID.
 func (s Secrets) Credentials(node string) (*Credentials, error) {
 	c := &Credentials{node: node, connected: map[*peerConn]struct{}{}}
 	return c, c.Use(s)
 }
 
-// parting is how long a connection that is to be closed has for what is under way.
-const parting = 3 * time.Second
+// closeGrace is how long a connection that is to be closed has to finish its requests in progress.
+const closeGrace = 3 * time.Second
 
-// Use replaces the secrets, and soon closes the connections of nodes that proved themselves by one that is accepted no more.
+// Use replaces the secrets. After a grace period, it closes the connections of nodes that
+// authenticated with a secret that is no longer accepted.
 func (c *Credentials) Use(s Secrets) error {
 	var now []accepted
 	for _, secret := range s.Accepted() {
@@ -76,7 +77,7 @@ func (c *Credentials) Use(s Secrets) error {
 		}
 	}
 	c.mu.Unlock()
-	time.AfterFunc(parting, func() {
+	time.AfterFunc(closeGrace, func() {
 		for _, conn := range old {
 			conn.Close()
 		}
@@ -94,7 +95,8 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	return c.accepts()[0].holder.Certificate(time.Now())
 }
 
-// identify returns the node on the other side of a connection, and the secret that proves it.
+// identify returns the node on the other side of a connection, and the secret that authenticates
+// it.
 func identify(state tls.ConnectionState, accepts []accepted) (node string, by Secret, err error) {
 	for _, a := range accepts {
 		if node, err = a.authority.Node(state, time.Now()); err == nil {
@@ -104,8 +106,8 @@ func identify(state tls.ConnectionState, accepts []accepted) (node string, by Se
 	return "", by, err
 }
 
-// connect makes a connection between two nodes of one whose handshake is over. It looks at the certificate again, because the secrets may
-// have been replaced meanwhile.
+// connect turns a TLS connection that has completed its handshake into a peerConn. It verifies the
+// certificate again, because the secrets may have been replaced in the meantime.
 func (c *Credentials) connect(conn *tls.Conn, raw net.Conn) (*peerConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,20 +115,21 @@ func (c *Credentials) connect(conn *tls.Conn, raw net.Conn) (*peerConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &peerConn{Conn: conn, raw: raw, node: node, by: by, of: c}
+	p := &peerConn{Conn: conn, raw: raw, node: node, by: by, creds: c}
 	c.connected[p] = struct{}{}
 	return p, nil
 }
 
-// config is what both sides of a connection have in common. check decides about the node on the other side.
+// config returns the TLS configuration common to both sides of a connection. check accepts or
+// rejects the node on the other side.
 func (c *Credentials) config(check func(node string) error, protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protocols,
-		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, // connections are few and stay
+		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, // connections are few and long-lived
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.certificate() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.certificate() },
 		ClientAuth:           tls.RequireAnyClientCert,
-		InsecureSkipVerify:   true, // VerifyConnection does it: nodes are called by their ids and not by names of hosts
+		InsecureSkipVerify:   true, // VerifyConnection verifies instead: nodes are identified by ID, not host name
 		VerifyConnection: func(state tls.ConnectionState) error {
 			node, _, err := identify(state, c.accepts())
 			if err != nil {
@@ -143,22 +146,23 @@ func (c *Credentials) config(check func(node string) error, protocols ...string)
 // peerConn is a connection between two nodes after its handshake.
 type peerConn struct {
 	net.Conn          // encrypted
-	raw      net.Conn // what it runs over
+	raw      net.Conn // the underlying connection
 	node     string   // the id of the node on the other side
-	by       Secret   // what proved it
-	of       *Credentials
+	by       Secret   // the secret that authenticated it
+	creds    *Credentials
 }
 
-// Close cuts the connection. TLS would first say goodbye, and wait for a peer that reads nothing. All that is sent between nodes says itself
-// where it ends.
+// Close closes the underlying connection. A TLS close would first send an alert, and block on a
+// peer that is not reading. All messages between nodes are self-delimiting.
 func (c *peerConn) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.connected, c)
-	c.of.mu.Unlock()
+	c.creds.mu.Lock()
+	delete(c.creds.connected, c)
+	c.creds.mu.Unlock()
 	return c.raw.Close()
 }
 
-// Caller is the id of the node that opened a connection to the peer port. A notice has none.
+// Caller returns the ID of the node that opened a connection to the peer port. A notice has no
+// caller.
 func Caller(conn net.Conn) string {
 	if c, ok := conn.(*peerConn); ok {
 		return c.node
@@ -166,13 +170,13 @@ func Caller(conn net.Conn) string {
 	return ""
 }
 
-// Dialer opens connections to the peer ports of a mesh, in the name of one node.
+// Dialer opens connections to the peer ports of a mesh on behalf of one node.
 type Dialer struct {
 	Network Network
 	*Credentials
 }
 
-// Dialer calls under an id that is only for one conversation.
+// Dialer returns a Dialer with a temporary ID, for a single exchange.
 func (s Secrets) Dialer(network Network) (Dialer, error) {
 	c, err := s.Credentials(ulid.MustNew(ulid.Now(), rand.Reader).String())
 	return Dialer{network, c}, err

@@ -32,7 +32,8 @@ func TestSecretAsText(t *testing.T) {
 	}
 }
 
-// Only nodes of this mesh get in, whatever a stranger shows, and the others learn nothing that lets them call another time.
+// Only nodes of this mesh get in, whatever a stranger shows, and the others learn nothing that lets
+// them call another time.
 func TestStrangersStayOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -89,7 +90,7 @@ func TestStrangersStayOut(t *testing.T) {
 	})
 }
 
-// enters tells whether a connection gets through the mux.
+// enters reports whether a connection gets through the mux.
 func enters(t *testing.T, n *memnet.Net, m *Mux, proto string, config *tls.Config) bool {
 	t.Helper()
 	raw, err := n.Host("b").Dial(t.Context(), m.Addr().String())
@@ -136,7 +137,8 @@ func selfSigned(t *testing.T) *tls.Certificate {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// A caller does not speak with another node or mesh than the one it means. What is no TLS ends without an answer.
+// A caller does not speak with another node or mesh than the one it means. What is no TLS ends
+// without an answer.
 func TestCallersKnowWhomTheyMean(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -184,7 +186,7 @@ func TestStrangersAreBounded(t *testing.T) {
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
 		var silent []net.Conn
-		for range maxStrangers + 10 {
+		for range maxHandshakes + 10 {
 			c, err := n.Host("x").Dial(t.Context(), m.Addr().String())
 			if err != nil {
 				t.Fatal(err)

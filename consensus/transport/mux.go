@@ -1,5 +1,5 @@
-// Package transport connects the nodes of a mesh. Nodes prove with the secret of their mesh which one they are, and one port carries
-// Raft, questions and HTTP between them.
+// Package transport connects the nodes of a mesh. Nodes authenticate with the secret of their mesh,
+// and one port carries Raft, questions (RPCs) and HTTP between them.
 package transport
 
 import (
@@ -16,19 +16,20 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// maxStrangers bounds the connections whose handshake is not over. One more closes the oldest: an honest handshake takes a
-// round trip, so it is over long before that many others have come.
-const maxStrangers = 256
+// maxHandshakes limits the connections whose handshake is in progress. One more closes the oldest:
+// a legitimate handshake takes one round trip, so it finishes long before that many others arrive.
+const maxHandshakes = 256
 
-// untaken is how long a connection waits to be accepted. Until Raft is active, it accepts none (see StreamLayer), and its callers
-// give up sooner than that and come again.
-const untaken = 30 * time.Second
+// acceptTimeout is how long a connection waits to be accepted. Raft accepts none until it is active
+// (see StreamLayer), and its callers time out sooner than this and retry.
+const acceptTimeout = 30 * time.Second
 
-// expelEvery is how often the mux looks whether a node that is connected was removed from the mesh.
-const expelEvery = time.Second
+// expelInterval is how often the mux checks whether a connected node has been removed from the
+// mesh.
+const expelInterval = time.Second
 
-// Mux shares one listener among Raft, quorum questions and HTTP, for the nodes of one mesh. It owns every connection it accepted:
-// Stop closes them.
+// Mux shares one listener among Raft, quorum questions and HTTP, for the nodes of one mesh. It owns
+// every connection that it has accepted, and Stop closes them.
 type Mux struct {
 	ln      net.Listener
 	self    *Credentials
@@ -38,14 +39,15 @@ type Mux struct {
 	done    chan struct{} // closed by Stop
 	wg      sync.WaitGroup
 
-	mu      sync.Mutex // guards the rest
-	conns   map[*muxConn]struct{}
-	unknown []*muxConn // those of conns whose node is not proved yet, the oldest first
-	started bool
-	stopped bool
+	mu          sync.Mutex // guards the rest
+	conns       map[*muxConn]struct{}
+	handshaking []*muxConn // the conns that are not authenticated yet, oldest first
+	started     bool
+	stopped     bool
 }
 
-// NewMux takes over ln, the peer port of the node that the credentials are of. It accepts nothing before Start.
+// NewMux returns a Mux that takes ownership of ln, the peer port of the node identified by self. It
+// accepts nothing until Start.
 func NewMux(ln net.Listener, self *Credentials, logger hclog.Logger) *Mux {
 	m := &Mux{ln: ln, self: self, logger: logger.Named("mux"), subs: map[string]*subListener{}, done: make(chan struct{}), conns: map[*muxConn]struct{}{}}
 	for _, proto := range []string{protoRaft, protoQuestion, protoHTTP} {
@@ -57,16 +59,17 @@ func NewMux(ln net.Listener, self *Credentials, logger hclog.Logger) *Mux {
 // HTTP returns the listener for HTTP between nodes.
 func (m *Mux) HTTP() net.Listener { return m.subs[protoHTTP] }
 
-// Addr is where the mux listens.
+// Addr returns the address on which the mux listens.
 func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 
-// Refuse sets which nodes were removed from the mesh: the mux refuses them. It is called before Start.
+// Refuse sets the function that reports whether a node has been removed from the mesh. The mux
+// refuses such nodes. It must be called before Start.
 func (m *Mux) Refuse(removed func(node string) bool) { m.removed = removed }
 
-// Dialer opens connections in the name of this node.
+// Dialer returns a Dialer that connects on behalf of this node.
 func (m *Mux) Dialer(network Network) Dialer { return Dialer{network, m.self} }
 
-// Start begins to accept.
+// Start starts accepting connections.
 func (m *Mux) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,7 +81,8 @@ func (m *Mux) Start() {
 	m.wg.Go(m.expel)
 }
 
-// Stop closes the listener and every connection, and waits. It is idempotent.
+// Stop closes the listener and all connections, and waits for their goroutines to exit. It is
+// idempotent.
 func (m *Mux) Stop() {
 	m.mu.Lock()
 	if !m.stopped {
@@ -113,7 +117,7 @@ func (m *Mux) accept() {
 			return
 		}
 		if err != nil {
-			// Out of descriptors, mostly: wait for some to come back instead of spinning.
+			// Usually out of file descriptors: back off instead of spinning.
 			m.mu.Unlock()
 			m.logger.Warn("can not accept a connection", "error", err)
 			select {
@@ -126,10 +130,10 @@ func (m *Mux) accept() {
 		delay = 5 * time.Millisecond
 		c := &muxConn{Conn: conn, m: m}
 		m.conns[c] = struct{}{}
-		m.unknown = append(m.unknown, c)
+		m.handshaking = append(m.handshaking, c)
 		var oldest *muxConn
-		if len(m.unknown) > maxStrangers {
-			oldest = m.unknown[0]
+		if len(m.handshaking) > maxHandshakes {
+			oldest = m.handshaking[0]
 		}
 		m.wg.Add(1)
 		m.mu.Unlock()
@@ -140,11 +144,11 @@ func (m *Mux) accept() {
 	}
 }
 
-// route does the handshake and passes the connection on.
+// route performs the handshake and passes the connection to the listener for its protocol.
 func (m *Mux) route(c *muxConn) {
 	defer m.wg.Done()
 	c.SetDeadline(time.Now().Add(handshakeTimeout))
-	conn, proto, err := m.meet(c)
+	conn, proto, err := m.handshake(c)
 	if err != nil {
 		m.logger.Debug("a connection was refused", "remote", c.RemoteAddr().String(), "error", err)
 		c.Close()
@@ -152,8 +156,8 @@ func (m *Mux) route(c *muxConn) {
 	}
 	c.SetDeadline(time.Time{})
 	m.mu.Lock()
-	m.known(c)
-	if proto != protoQuestion { // questions are refused one by one, so that the node learns that it was removed
+	m.endHandshake(c)
+	if proto != protoQuestion { // questions are refused individually, so that the node can detect its removal
 		c.node = Caller(conn)
 	}
 	m.mu.Unlock()
@@ -162,15 +166,15 @@ func (m *Mux) route(c *muxConn) {
 	case sub.conns <- conn:
 	case <-sub.done:
 		conn.Close()
-	case <-time.After(untaken):
+	case <-time.After(acceptTimeout):
 		conn.Close()
 	}
 }
 
-var errStranger = errors.New("the caller speaks neither TLS nor sends a notice of this mesh")
+var errUnknownCaller = errors.New("the caller speaks neither TLS nor sends a notice of this mesh")
 
-// meet returns the connection after its handshake, and what it carries.
-func (m *Mux) meet(c net.Conn) (net.Conn, string, error) {
+// handshake authenticates a connection, and returns it with the protocol that it carries.
+func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 	var first [1]byte
 	if _, err := io.ReadFull(c, first[:]); err != nil {
 		return nil, "", err
@@ -181,7 +185,7 @@ func (m *Mux) meet(c net.Conn) (net.Conn, string, error) {
 		return &noticeConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
 	case tlsMark:
 		node := ""
-		conn := tls.Server(&startedConn{Conn: c, first: first[:]}, m.self.config(func(caller string) error { node = caller; return nil }, protoRaft, protoQuestion, protoHTTP))
+		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.self.config(func(caller string) error { node = caller; return nil }, protoRaft, protoQuestion, protoHTTP))
 		if err := conn.Handshake(); err != nil {
 			return nil, "", err
 		}
@@ -192,14 +196,14 @@ func (m *Mux) meet(c net.Conn) (net.Conn, string, error) {
 		peer, err := m.self.connect(conn, c)
 		return peer, proto, err
 	}
-	return nil, "", errStranger
+	return nil, "", errUnknownCaller
 }
 
 func (m *Mux) refuses(node string) bool { return m.removed != nil && m.removed(node) }
 
 // expel closes the connections of nodes that are removed while they are connected.
 func (m *Mux) expel() {
-	ticker := time.NewTicker(expelEvery)
+	ticker := time.NewTicker(expelInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -226,34 +230,34 @@ func (m *Mux) expel() {
 	}
 }
 
-// known takes a connection off the list of those whose node is not proved. mu is held.
-func (m *Mux) known(c *muxConn) {
-	if i := slices.Index(m.unknown, c); i >= 0 {
-		m.unknown = slices.Delete(m.unknown, i, i+1)
+// endHandshake removes c from the list of unauthenticated connections. The caller must hold mu.
+func (m *Mux) endHandshake(c *muxConn) {
+	if i := slices.Index(m.handshaking, c); i >= 0 {
+		m.handshaking = slices.Delete(m.handshaking, i, i+1)
 	}
 }
 
 type muxConn struct {
 	net.Conn
 	m    *Mux
-	node string // the caller, once it is proved; guarded by m.mu
+	node string // the caller, once authenticated; guarded by m.mu
 }
 
 func (c *muxConn) Close() error {
 	c.m.mu.Lock()
 	delete(c.m.conns, c)
-	c.m.known(c)
+	c.m.endHandshake(c)
 	c.m.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// startedConn gives the first bytes once more.
-type startedConn struct {
+// peekedConn replays the bytes that were already read from a connection.
+type peekedConn struct {
 	net.Conn
 	first []byte
 }
 
-func (c *startedConn) Read(b []byte) (int, error) {
+func (c *peekedConn) Read(b []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(b, c.first)
 		c.first = c.first[n:]
@@ -262,7 +266,7 @@ func (c *startedConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// subListener is the share of one kind of connection.
+// subListener is the listener for one protocol.
 type subListener struct {
 	addr  net.Addr
 	conns chan net.Conn

@@ -92,7 +92,8 @@ func TestMuxClosesStrangers(t *testing.T) {
 	})
 }
 
-// Connections that are never accepted, such as those of Raft to a passive voter, leave nothing behind.
+// Connections that are never accepted, such as those of Raft to a passive voter, leave nothing
+// behind.
 func TestUntakenConnectionsAreForgotten(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -104,7 +105,7 @@ func TestUntakenConnectionsAreForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		time.Sleep(untaken + time.Second)
+		time.Sleep(acceptTimeout + time.Second)
 		m.self.mu.Lock()
 		defer m.self.mu.Unlock()
 		if n := len(m.self.connected); n > 0 {

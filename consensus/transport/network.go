@@ -6,20 +6,21 @@ import (
 	"time"
 )
 
-// Network is how nodes reach each other's peer port: TCP in production, memory in tests that run in virtual time.
+// Network is how nodes reach each other's peer port: TCP in production, memory in tests that run in
+// virtual time.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// TCP returns the network of the operating system. Names are resolved anew at every dial.
+// TCP returns the operating system's network. Names are resolved on every dial.
 func TCP() Network { return tcpNetwork{} }
 
 type tcpNetwork struct{}
 
 var _ Network = tcpNetwork{}
 
-// keepAlive notices a vanished host within about 15 s on connections that are idle.
+// keepAlive detects a dead host within about 15 s on idle connections.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5}
 
 func (tcpNetwork) Listen(addr string) (net.Listener, error) {

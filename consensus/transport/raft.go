@@ -11,11 +11,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// StreamLayer carries Raft over the peer port. A server's Raft address is its id, and its present address is looked up at each dial,
-// so a whole cluster may move without a change of its configuration. TLS proves which nodes speak with each other. Each connection
-// begins with a hello that names the cluster, because several clusters may have one secret.
+// StreamLayer carries Raft over the peer port. A server's Raft address is its ID, and its current
+// network address is looked up on each dial, so a whole cluster can move without a configuration
+// change. TLS authenticates both nodes. Each connection begins with a hello that names the cluster,
+// because several clusters may share a secret.
 //
-// It begins passive: Raft gets no connection, in either direction, before Activate.
+// It starts out passive: Raft gets no connections, in either direction, until Activate.
 type StreamLayer struct {
 	cluster func() string
 	sub     net.Listener
@@ -32,8 +33,9 @@ type StreamLayer struct {
 
 var _ raft.StreamLayer = (*StreamLayer)(nil)
 
-// Raft returns the StreamLayer of this node. cluster is the id of the cluster that it belongs to, lookup says where the peer port of
-// a node is now, and knows tells whether a node may speak Raft to this one.
+// Raft returns the StreamLayer of this node. cluster returns the ID of the node's cluster, lookup
+// returns the current address of a node's peer port, and knows reports whether a node may send Raft
+// RPCs to this one.
 func (m *Mux) Raft(network Network, cluster func() string, lookup func(id string) (addr string, ok bool), knows func(id string) bool) *StreamLayer {
 	return &StreamLayer{
 		cluster: cluster, sub: m.subs[protoRaft], dialer: m.Dialer(network), lookup: lookup, knows: knows,
@@ -55,10 +57,10 @@ func (s *StreamLayer) Accept() (net.Conn, error) {
 	}
 }
 
-// Activate lets Raft take part. It is called once.
+// Activate lets Raft connections through. It must be called only once.
 func (s *StreamLayer) Activate() { close(s.active) }
 
-// Passive tells whether Raft takes no part yet.
+// Passive reports whether Activate has not been called yet.
 func (s *StreamLayer) Passive() bool {
 	select {
 	case <-s.active:
@@ -93,7 +95,7 @@ func (s *StreamLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Co
 	return s.track(c, false)
 }
 
-// hello opens a connection of Raft.
+// hello is the first frame of a Raft connection.
 type hello struct {
 	Cluster string `json:"cluster"`
 }
@@ -121,7 +123,7 @@ func (s *StreamLayer) track(c net.Conn, fresh bool) (net.Conn, error) {
 	return t, nil
 }
 
-// Close ends the listener and all connections: Raft's transport would leave both kinds open.
+// Close closes the listener and all connections. Raft's transport would leave both kinds open.
 func (s *StreamLayer) Close() error {
 	s.mu.Lock()
 	if !s.closed {
@@ -143,7 +145,7 @@ func (s *StreamLayer) Close() error {
 type streamConn struct {
 	net.Conn
 	s     *StreamLayer
-	fresh bool // the hello is still to be read; owned by the one reader
+	fresh bool // the hello has not been read yet; owned by the single reader
 }
 
 func (c *streamConn) Read(b []byte) (int, error) {
@@ -169,7 +171,7 @@ func (c *streamConn) Close() error {
 	return c.Conn.Close()
 }
 
-// idAddr is a node id where a network address is asked for.
+// idAddr is a node ID used as a net.Addr.
 type idAddr string
 
 func (a idAddr) Network() string { return "node" }

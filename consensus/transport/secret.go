@@ -13,17 +13,18 @@ import (
 	"strings"
 )
 
-// A process that does not know the secret can be given a notice, which needs no TLS: 0xC8 | length (2 bytes, big endian) | proof (32
-// bytes) | an HTTP request of that length.
+// A notice is a presigned request that can be given to a process that does not have the secret. It
+// needs no TLS: 0xC8 | length (2 bytes, big endian) | proof (32 bytes) | an HTTP request of that
+// length.
 const (
 	noticeMark byte = 0xC8
 	maxNotice       = 4 << 10
 )
 
-// Secret is known to every node of a mesh and to nothing else.
+// Secret is shared by all nodes of a mesh, and by nothing else.
 type Secret [32]byte
 
-// NewSecret makes the secret of a new mesh.
+// NewSecret generates the secret of a new mesh.
 func NewSecret() Secret { return random() }
 
 func random() (b [32]byte) {
@@ -31,7 +32,7 @@ func random() (b [32]byte) {
 	return b
 }
 
-// ParseSecret reads a secret as Text writes it.
+// ParseSecret parses a secret in the format returned by Text.
 func ParseSecret(text string) (s Secret, err error) {
 	b, err := hex.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(b) != len(s) {
@@ -40,13 +41,13 @@ func ParseSecret(text string) (s Secret, err error) {
 	return Secret(b), nil
 }
 
-// Text is how people and files pass the secret on.
+// Text returns the secret in the form that users and files exchange.
 func (s Secret) Text() string { return hex.EncodeToString(s[:]) }
 
 // Key derives a key for one purpose.
 func (s Secret) Key(purpose string) []byte { return s.prove("key", purpose) }
 
-// prove shows knowledge of the secret. What it says depends on all arguments.
+// prove returns an HMAC of all its arguments, which proves possession of the secret.
 func (s Secret) prove(what, node string, more ...[]byte) []byte {
 	mac := hmac.New(sha256.New, s[:])
 	for _, part := range append([][]byte{[]byte(what), []byte(node)}, more...) {
@@ -56,8 +57,9 @@ func (s Secret) prove(what, node string, more ...[]byte) []byte {
 	return mac.Sum(nil)
 }
 
-// Notice makes a request to the HTTP side of a node's peer port that a process can send without knowing the secret. Any reader of it
-// can send it again, so it must only state what stays true.
+// Notice returns a presigned request to the HTTP side of a node's peer port, which a process can
+// send without having the secret. Anyone who reads it can replay it, so it must state only facts
+// that remain true.
 func (s Secret) Notice(node string, request []byte) []byte {
 	head := binary.BigEndian.AppendUint16([]byte{noticeMark}, uint16(len(request)))
 	return append(append(head, s.prove("notice", node, request)...), request...)
@@ -65,7 +67,7 @@ func (s Secret) Notice(node string, request []byte) []byte {
 
 var errNotice = errors.New("the notice was not made by a node of this mesh")
 
-// readNotice reads what follows the mark.
+// readNotice reads and verifies the part of a notice after noticeMark.
 func (c *Credentials) readNotice(conn net.Conn) ([]byte, error) {
 	var head [2 + sha256.Size]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
@@ -87,7 +89,7 @@ func (c *Credentials) readNotice(conn net.Conn) ([]byte, error) {
 	return nil, errNotice
 }
 
-// noticeConn gives a server the one request that was proved. Bytes after it are an error.
+// noticeConn provides a server with the one verified request. Any further bytes are an error.
 type noticeConn struct {
 	net.Conn
 	request *bytes.Reader

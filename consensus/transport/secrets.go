@@ -7,21 +7,24 @@ import (
 	"strings"
 )
 
-// Secrets are all that a node knows of the secrets of its mesh. There is one, until it is replaced: then the nodes first learn the new one,
-// then use it, and then refuse the old one. A node in one of these states understands those in the states beside it.
+// Secrets holds all the secrets of its mesh that a node has. There is only one until it is rotated.
+// In a rotation, the nodes first receive the new secret, then use it, and then refuse the old one.
+// A node in one of these phases interoperates with nodes in the adjacent phases.
 type Secrets struct {
-	// Now is what the node proves its membership and encrypts with.
+	// Now is the secret with which the node authenticates and encrypts.
 	Now Secret
-	// Also is accepted from others while the secret is being replaced: the next one, or the last one. The zero value is none.
+	// Also is accepted from other nodes during a rotation. It is the next or the previous secret.
+	// The zero value means none.
 	Also Secret
-	// Past are earlier ones, the newest first. They open what was encrypted then, and let clients that know the mesh since then recognise it.
+	// Past are earlier secrets, newest first. They decrypt older data, and let clients from that
+	// time recognize the mesh.
 	Past []Secret
 }
 
-// Only are the secrets of a mesh that never had another.
+// Only returns the secrets of a mesh whose secret has never been rotated.
 func Only(s Secret) Secrets { return Secrets{Now: s} }
 
-// Accepted are those that prove that another node belongs to the mesh.
+// Accepted returns the secrets with which other nodes may authenticate.
 func (s Secrets) Accepted() []Secret {
 	if s.Also == (Secret{}) {
 		return []Secret{s.Now}
@@ -29,7 +32,7 @@ func (s Secrets) Accepted() []Secret {
 	return []Secret{s.Now, s.Also}
 }
 
-// All are the accepted and the past ones, each once.
+// All returns the accepted and past secrets, without duplicates.
 func (s Secrets) All() (all []Secret) {
 	for _, one := range append(s.Accepted(), s.Past...) {
 		if !slices.Contains(all, one) {
@@ -39,7 +42,7 @@ func (s Secrets) All() (all []Secret) {
 	return all
 }
 
-// Keys derives keys for one purpose: the first encrypts, and the others only open.
+// Keys derives keys for one purpose. The first encrypts, and the others only decrypt.
 func (s Secrets) Keys(purpose string) (keys [][]byte) {
 	for _, one := range s.All() {
 		keys = append(keys, one.Key(purpose))
@@ -47,21 +50,22 @@ func (s Secrets) Keys(purpose string) (keys [][]byte) {
 	return keys
 }
 
-// With is the first step of a replacement: the node learns the next secret. With Using it uses that one, and with Done it refuses the last one.
+// With is the first step of a rotation: the node accepts the next secret. After Using it uses that
+// secret, and after Done it refuses the previous one.
 func (s Secrets) With(next Secret) Secrets { return Secrets{Now: s.Now, Also: next, Past: s.Past} }
 
-// Using is the second step, for secrets that With has given.
+// Using is the second step of a rotation. It applies to the result of With.
 func (s Secrets) Using() Secrets {
 	return Secrets{Now: s.Also, Also: s.Now, Past: append([]Secret{s.Now}, s.Past...)}
 }
 
-// Done is the last step, for secrets that Using has given.
+// Done is the last step of a rotation. It applies to the result of Using.
 func (s Secrets) Done() Secrets { return Secrets{Now: s.Now, Past: s.Past} }
 
-// Replaced tells whether Using was the last step.
+// Replaced reports whether the most recent step was Using.
 func (s Secrets) Replaced() bool { return slices.Contains(s.Past, s.Also) }
 
-// Text is how files keep the secrets: a line for each, the present one first.
+// Text returns the secrets in their file format: one per line, the current one first.
 func (s Secrets) Text() string {
 	lines := s.Now.Text() + "\n"
 	if s.Also != (Secret{}) {
@@ -73,7 +77,7 @@ func (s Secrets) Text() string {
 	return lines
 }
 
-// ParseSecrets reads what Text writes. One secret alone is such a text, too.
+// ParseSecrets parses the format returned by Text. A single secret is also valid input.
 func ParseSecrets(text string) (s Secrets, err error) {
 	first, rest, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	if s.Now, err = ParseSecret(first); err != nil {

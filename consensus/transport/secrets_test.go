@@ -27,8 +27,9 @@ func TestSecretsAsText(t *testing.T) {
 	}
 }
 
-// TestReplacedSecret has two nodes take the steps of a replacement one after the other. They always understand each other, and afterwards
-// the old secret neither opens a connection nor keeps one open.
+// TestReplacedSecret has two nodes take the steps of a replacement one after the other. They always
+// understand each other, and afterwards the old secret neither opens a connection nor keeps one
+// open.
 func TestReplacedSecret(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -60,7 +61,7 @@ func TestReplacedSecret(t *testing.T) {
 				}
 			}
 		}
-		_ = stays.SetReadDeadline(time.Now().Add(parting + time.Second))
+		_ = stays.SetReadDeadline(time.Now().Add(closeGrace + time.Second))
 		if _, err := stays.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 			t.Errorf("a connection that was proved by the old secret is still open: %v", err)
 		}
@@ -78,7 +79,8 @@ func isTimeout(err error) bool {
 	return ok && timeout.Timeout()
 }
 
-// FuzzNotice: anything that reaches the peer port can send a notice. Only one that a node of the mesh has made is taken.
+// FuzzNotice: anything that reaches the peer port can send a notice. Only one that a node of the
+// mesh has made is taken.
 func FuzzNotice(f *testing.F) {
 	self := credentials(f, "a")
 	good := testSecret.Notice("a", []byte("POST /v1/gone"))

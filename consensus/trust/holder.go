@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Holder keeps the certificate of one node valid for as long as its process lives.
+// Holder keeps the certificate of one node valid for the lifetime of its process.
 type Holder struct {
 	authority *Authority
 	node      string
@@ -16,12 +16,13 @@ type Holder struct {
 	cert *tls.Certificate
 }
 
-// Holder makes certificates for a node when they are needed. hosts are as in Issue.
+// Holder returns a Holder that issues certificates for a node on demand. hosts are as in Issue.
 func (a *Authority) Holder(node string, hosts []string) *Holder {
 	return &Holder{authority: a, node: node, hosts: hosts}
 }
 
-// Certificate returns one that is valid at a time, and at least for another third of its life.
+// Certificate returns a certificate that is valid at now and for at least another third of its
+// lifetime.
 func (h *Holder) Certificate(now time.Time) (*tls.Certificate, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -13,39 +13,42 @@ import (
 	"time"
 )
 
-// Fingerprint is the first half of the SHA-256 of the authority's certificate: what `openssl x509 -fingerprint -sha256` begins with.
+// Fingerprint is the first half of the SHA-256 of the authority's certificate, and so a prefix of
+// what `openssl x509 -fingerprint -sha256` prints.
 type Fingerprint [16]byte
 
-// String gives 32 hexadecimal digits.
+// String returns the fingerprint as 32 hexadecimal digits.
 func (f Fingerprint) String() string { return hex.EncodeToString(f[:]) }
 
-// The prefixes of tokens, by which scanners for leaked secrets find them.
+// Token prefixes, by which secret scanners detect leaked tokens.
 const (
-	APIPrefix  = "cflx_" // of people and programs
-	JoinPrefix = "cflj_" // of machines that are about to join
+	APIPrefix  = "cflx_" // for users and programs
+	JoinPrefix = "cflj_" // for machines that are about to join
 )
 
-// Token is a secret that a mesh hands out. Its text is the prefix and 64 characters of base64url: 32 random bytes and the fingerprint of
-// the mesh, so a holder can also recognise the nodes.
+// Token is a secret issued by a mesh. Its string form is the prefix followed by 64 characters of
+// base64url, which encode 32 random bytes and the fingerprint of the mesh, so that the holder can
+// also authenticate the nodes.
 type Token struct {
 	Prefix string
 	Secret [32]byte
 	Mesh   Fingerprint
 }
 
-// NewToken makes a random one.
+// NewToken returns a random token.
 func NewToken(prefix string, mesh Fingerprint) Token {
 	t := Token{Prefix: prefix, Mesh: mesh}
 	rand.Read(t.Secret[:]) // it never fails
 	return t
 }
 
-// InText tells whether a text has something that looks like a token.
+// InText reports whether text contains something that looks like a token.
 func InText(text string) bool {
 	return strings.Contains(text, APIPrefix) || strings.Contains(text, JoinPrefix)
 }
 
-// ParseToken reads a token as Text writes it. Its errors do not repeat the text, which may be a secret.
+// ParseToken parses a token in the format returned by Text. Its errors do not include the input,
+// which may be a secret.
 func ParseToken(prefix, text string) (t Token, err error) {
 	text = strings.TrimSpace(text)
 	rest, ok := strings.CutPrefix(text, prefix)
@@ -60,7 +63,7 @@ func ParseToken(prefix, text string) (t Token, err error) {
 		return t, fmt.Errorf("it does not begin with %s", prefix)
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(rest)
-	if err != nil || len(raw) != len(t.Secret)+len(t.Mesh) || strings.ContainsAny(rest, "\r\n") { // the decoder skips line ends
+	if err != nil || len(raw) != len(t.Secret)+len(t.Mesh) || strings.ContainsAny(rest, "\r\n") { // the decoder skips newlines
 		return t, fmt.Errorf("it is not complete: a token has %s and 64 characters", prefix)
 	}
 	t.Prefix = prefix
@@ -69,18 +72,20 @@ func ParseToken(prefix, text string) (t Token, err error) {
 	return t, nil
 }
 
-// Text is how people and programs pass the token on.
+// Text returns the token in the form that users and programs exchange.
 func (t Token) Text() string {
 	return t.Prefix + base64.RawURLEncoding.EncodeToString(append(t.Secret[:], t.Mesh[:]...))
 }
 
-// Hash is what the mesh keeps of the token: 64 hexadecimal digits, the SHA-256 of its text. The token is random, so no slow hash is needed.
+// Hash returns what the mesh stores of the token: the SHA-256 of its Text, as 64 hexadecimal
+// digits. The token is random, so no slow hash is needed.
 func (t Token) Hash() string {
 	sum := sha256.Sum256([]byte(t.Text()))
 	return hex.EncodeToString(sum[:])
 }
 
-// Signed makes an API token that every holder of the key recognises, until a time. It needs no state.
+// Signed returns a stateless API token that any holder of the key can verify, and that expires at
+// until.
 func Signed(key []byte, mesh Fingerprint, until time.Time) Token {
 	t := Token{Prefix: APIPrefix, Mesh: mesh}
 	binary.BigEndian.PutUint64(t.Secret[:8], uint64(until.Unix()))
@@ -88,7 +93,7 @@ func Signed(key []byte, mesh Fingerprint, until time.Time) Token {
 	return t
 }
 
-// SignedBy tells whether Signed made the token with the key, and its time has not come.
+// SignedBy reports whether Signed created the token with the key, and the token has not expired.
 func (t Token) SignedBy(key []byte, now time.Time) bool {
 	return hmac.Equal(t.Secret[8:], signature(key, t)) && now.Unix() < int64(binary.BigEndian.Uint64(t.Secret[:8]))
 }

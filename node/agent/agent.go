@@ -24,23 +24,24 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Runner runs executions; pyexec.Pool is one.
+// Runner runs executions. pyexec.Pool implements it.
 type Runner interface {
 	Run(job pyexec.Job, host pyexec.Caller) error
 	Kill(executionID string)
 	KillAll()
-	// Lose ends executions whose leases have run out.
+	// Lose ends executions whose leases have expired.
 	Lose(executionIDs []string)
-	// AliveUntil sets when executions are killed unless it is called again. Extend lets one live longer than that.
+	// AliveUntil sets the time at which executions are killed unless it is called again. Extend
+	// lets one execution live longer than that.
 	AliveUntil(boottimeNanos int64)
 	Extend(executionID string, by time.Duration)
 	Revive(ctx context.Context) error
 }
 
-// sink takes the log entries of executions. It may block while its queue is full.
+// sink receives the log entries of executions. It may block while its queue is full.
 type sink interface{ Add(journal.Entry) }
 
-// Config has the settings and the parts of an agent.
+// Config holds the settings and dependencies of an agent.
 type Config struct {
 	// Open describes the agent, which fills in Session and Targets itself.
 	Open   scheduler.OpenSession
@@ -48,9 +49,9 @@ type Config struct {
 	Values Values
 	// UseHashSeed receives Welcome.HashSeed before any execution is assigned. It may be nil.
 	UseHashSeed func(uint32)
-	// GPUs are the names of those that Open offers.
+	// GPUs lists the names of the GPUs that Open offers.
 	GPUs []string
-	// Lines takes lines, Points takes points and definitions.
+	// Lines receives log lines. Points receives metric points and definitions.
 	Lines, Points sink
 	Log           hclog.Logger
 	// Clock is CLOCK_BOOTTIME.
@@ -58,100 +59,105 @@ type Config struct {
 	Trace *trace.Tracer
 	// Dial opens a connection to the leader.
 	Dial func(ctx context.Context) (wire.Conn, error)
-	// PauseSchedules makes new schedules of modules begin paused.
+	// PauseSchedules makes new schedules of modules start paused.
 	PauseSchedules bool
-	// Results stores undelivered results on disk. Before is called before the first session is opened. Both may be nil.
+	// Results stores undelivered results on disk. Before is called before the first session is
+	// opened. Both may be nil.
 	Results *results
 	Before  func(ctx context.Context)
-	// Streams is where the agent reads the items of streams; nil = from the node to which this process is attached.
+	// Streams is the source of stream items. If nil, they are read from the node to which this
+	// process is attached.
 	Streams streamSource
-	// Announce gives the supervisor the statements that it sends when this process has died. It is called before a new supervisor takes over. May be
-	// nil.
+	// Announce gives the supervisor the statements to send if this process dies. It is called
+	// before a new supervisor takes over. May be nil.
 	Announce func()
-	// Deserted tells whether no other node is left that could lead. May be nil.
+	// Deserted reports whether no other node is left that could lead. May be nil.
 	Deserted func() bool
 }
 
-// Agent is the half of a node that runs executions. It has one connection to the leader at a time, and keeps its executions when the leader changes.
+// Agent is the half of a node that runs executions. It has one connection to the leader at a time,
+// and keeps its executions across leader changes.
 type Agent struct {
 	Config
 
-	Ctx        context.Context // from Start to Stop
-	stop       context.CancelFunc
-	wg         sync.WaitGroup
-	vault      atomic.Pointer[vault.Vault] // of values that have a secret; set by the first welcome
-	watched    watched
-	mu         sync.Mutex // guards the rest
-	session    string
-	fresh      bool // the session was never welcomed
-	workspace  string
-	targets    []state.DeclaredTarget
-	manifests  []scheduler.ModuleManifest // to be registered before the targets are declared; nil = none
-	changed    bool                       // targets, since they were last sent
-	draining   bool
-	drained    time.Duration // when the leader knew that; 0 = it does not
-	ending     bool          // the drain has killed what still ran, so nothing starts any more
-	stopping   bool          // it never takes work again
-	unwanted   string        // why the leader refused the session when it last asked; "" once it was welcomed
-	term       uint64        // the highest seen: leaders of lower ones are refused (node/RULES.md 3)
-	conn       wire.Conn     // nil while there is none
-	asked      uint64
-	asks       map[uint64]*ask
-	window     askWindow // of asks, on the present connection
-	executions map[string]*execution
-	runs       map[string]*runCache
-	waiting    map[string]map[*execution]bool // by awaited execution
-	wants      wire.Wants[*execution]         // of streams
-	told       map[string]int64               // the items of Wants that the leader knows, by stream
-	attached   *workerStreams                 // nil for the agent of a node
-	// known are the executions that ended here lately. An assignment that comes late or twice must not start them again. It may forget the oldest,
-	// because an execution is added only once its result is committed. A leader of the same or a later term has applied that and does not assign it
-	// again, and leaders of earlier terms are refused.
-	known     *dedupe.IDs
-	endedAway []string // ended while there was no connection
-	idle      chan struct{}
-	busy      chan struct{} // capacity 1; something was added to executions or asks
-	gone      chan struct{} // closed when a session was lost while draining
-	resumed   chan struct{} // closed when it takes work again after that
-	offered   chan struct{} // closed when the leader first has the targets and manifests
-	offer     sync.Once
-	lease     lease
+	Ctx           context.Context // from Start to Stop
+	stop          context.CancelFunc
+	wg            sync.WaitGroup
+	vault         atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
+	watched       watched
+	mu            sync.Mutex // guards the rest
+	session       string
+	fresh         bool // the session was never welcomed
+	workspace     string
+	targets       []state.DeclaredTarget
+	manifests     []scheduler.ModuleManifest // to register before the targets are declared; may be nil
+	changed       bool                       // targets changed since they were last sent
+	draining      bool
+	drained       time.Duration // when the leader acknowledged the drain; 0 = not yet
+	ending        bool          // the drain has killed the remaining executions; start no more
+	stopping      bool          // the agent will never take work again
+	refusalReason string        // why the leader last refused the session; "" once welcomed
+	term          uint64        // highest term seen; older leaders are refused (node/RULES.md 3)
+	conn          wire.Conn     // nil while disconnected
+	lastRequestID uint64
+	requests      map[uint64]*pendingRequest
+	window        requestWindow // requests sent on the current connection
+	executions    map[string]*execution
+	runs          map[string]*runCache
+	waiting       map[string]map[*execution]bool // by awaited execution
+	wants         wire.Wants[*execution]         // of streams
+	sentWants     map[string]int64               // wanted items last sent to the leader, by stream
+	attached      *workerStreams                 // nil for the agent of a node
+	// known holds the executions that ended here recently, so that a late or duplicate assignment
+	// does not start them again. It may evict the oldest, because an execution is added only once
+	// its result is committed: a leader of the same or a later term has applied that result and
+	// does not assign the execution again, and leaders of earlier terms are refused.
+	known        *dedupe.IDs
+	endedOffline []string // executions that ended while disconnected
+	idle         chan struct{}
+	busy         chan struct{} // capacity 1; signals an addition to executions or requests
+	gone         chan struct{} // closed when a session was lost while draining
+	resumed      chan struct{} // closed when the agent takes work again after that
+	offered      chan struct{} // closed when the leader first has the targets and manifests
+	offer        sync.Once
+	lease        lease
 }
 
-// runCache holds the outcomes of a run's executions while anything of the run executes here.
+// runCache holds the outcomes of a run's executions while any execution of the run is on this
+// agent.
 type runCache struct {
 	live     int
 	outcomes map[string]*wire.Outcome
-	warnings []string // that the log of the run has from this node
+	warnings []string // already logged to the run by this node
 }
 
 func New(cfg Config) *Agent {
 	a := &Agent{Config: cfg, known: dedupe.New(), busy: make(chan struct{}, 1), gone: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
 	if cfg.Streams == nil {
-		a.attached = &workerStreams{a: a, asked: map[uint64]*streamQuestion{}}
+		a.attached = &workerStreams{a: a, pending: map[uint64]*pendingRead{}}
 		a.Streams = a.attached
 	}
 	a.reset()
 	return a
 }
 
-// reset begins a new session: nothing of an earlier one is left.
+// reset starts a new session and discards the state of the previous one.
 func (a *Agent) reset() {
 	a.session, a.fresh = "S"+rand.Text(), true
-	a.asks, a.executions, a.runs = map[uint64]*ask{}, map[string]*execution{}, map[string]*runCache{}
+	a.requests, a.executions, a.runs = map[uint64]*pendingRequest{}, map[string]*execution{}, map[string]*runCache{}
 	a.waiting = map[string]map[*execution]bool{}
-	a.wants, a.told = wire.Wants[*execution]{}, map[string]int64{}
-	a.endedAway, a.lease = nil, lease{}
+	a.wants, a.sentWants = wire.Wants[*execution]{}, map[string]int64{}
+	a.endedOffline, a.lease = nil, lease{}
 }
 
-// Session is the id of the present session.
+// Session returns the ID of the current session.
 func (a *Agent) Session() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.session
 }
 
-// Workspace is the id of the workspace that the agent serves, "" before the first Welcome.
+// Workspace returns the ID of the workspace that the agent serves, or "" before the first Welcome.
 func (a *Agent) Workspace() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -165,7 +171,7 @@ func (a *Agent) Start() {
 	a.wg.Go(func() { a.watchLeases(a.Ctx) })
 }
 
-// Stop ends the agent and waits. It does not drain.
+// Stop stops the agent and waits for it to exit. It does not drain.
 func (a *Agent) Stop() {
 	if a.stop != nil {
 		a.stop()
@@ -173,8 +179,9 @@ func (a *Agent) Stop() {
 	}
 }
 
-// Declare sets the targets that the agent offers from now on. Their manifests, if there are any, are registered first, so that what is served can be
-// submitted. The channel is closed when the leader knows them.
+// Declare sets the targets that the agent offers. Their manifests, if any, are registered first, so
+// that every served target can be submitted. The returned channel is closed when the leader has
+// them.
 func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.ModuleManifest) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -184,18 +191,19 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 		return a.offered
 	}
 	known := make(chan struct{})
-	// A workflow that was archived meanwhile comes back only if its code has changed.
+	// A workflow that has since been archived is restored only if its code has changed.
 	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m scheduler.ModuleManifest) bool {
 		return slices.ContainsFunc(before, func(old scheduler.ModuleManifest) bool { return reflect.DeepEqual(m, old) })
 	}))
-	a.askLocked(&scheduler.UpdateSession{Session: a.session, Targets: targets, Draining: a.draining}, func(scheduler.Reply) { close(known) })
+	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: targets, Draining: a.draining}, func(scheduler.Reply) { close(known) })
 	return known
 }
 
-// registerLocked registers manifests. Each module has its own request, so that a refused one does not hold up the others. mu is held.
+// registerLocked registers manifests. Each module gets its own request, so that a refused one does
+// not block the others. The caller must hold mu.
 func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
 	for _, m := range manifests {
-		a.askLocked(&scheduler.RegisterManifests{Session: a.session, Modules: []scheduler.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r scheduler.Reply) {
+		a.sendRequestLocked(&scheduler.RegisterManifests{Session: a.session, Modules: []scheduler.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r scheduler.Reply) {
 			if r.Err != nil && r.Err.Code != scheduler.CodeFenced {
 				a.Log.Error("the workflows of a module are not registered", "module", m.Module, "reason", r.Err.Message)
 			}
@@ -203,7 +211,7 @@ func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
 	}
 }
 
-// Used gives the number of executions that the agent holds and the slots it has.
+// Used returns the number of slots in use and the total number of slots.
 func (a *Agent) Used() (used, slots int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -215,7 +223,8 @@ func (a *Agent) Used() (used, slots int) {
 	return used, a.Open.Slots
 }
 
-// sendLocked sends a frame if there is a connection. welcome repeats what must not get lost. mu is held.
+// sendLocked sends a frame if there is a connection. welcome resends whatever must not be lost. The
+// caller must hold mu.
 func (a *Agent) sendLocked(f *wire.Frame) {
 	if a.conn != nil {
 		a.conn.Send(f)
@@ -228,7 +237,7 @@ func (a *Agent) send(f *wire.Frame) {
 	a.sendLocked(f)
 }
 
-// run keeps a connection to the leader.
+// run maintains a connection to the leader.
 func (a *Agent) run(ctx context.Context) {
 	if a.Before != nil {
 		a.Before(ctx)
@@ -236,7 +245,7 @@ func (a *Agent) run(ctx context.Context) {
 	backoff := 10 * time.Millisecond
 	for ctx.Err() == nil {
 		began := a.Clock()
-		err := a.converse(ctx)
+		err := a.serveConn(ctx)
 		if err != nil && ctx.Err() == nil {
 			a.Log.Debug("no stream to a leader", "error", err)
 		}
@@ -244,7 +253,7 @@ func (a *Agent) run(ctx context.Context) {
 			backoff = 10 * time.Millisecond
 		}
 		if errors.Is(err, errSessionRefused) {
-			backoff = refusedPause
+			backoff = refusedRetryDelay
 		}
 		select {
 		case <-time.After(backoff):
@@ -254,8 +263,8 @@ func (a *Agent) run(ctx context.Context) {
 	}
 }
 
-// converse opens one connection and handles its frames until it ends.
-func (a *Agent) converse(ctx context.Context) error {
+// serveConn opens one connection and handles its frames until it closes.
+func (a *Agent) serveConn(ctx context.Context) error {
 	s, err := a.Dial(ctx)
 	if err != nil {
 		return err
@@ -263,7 +272,7 @@ func (a *Agent) converse(ctx context.Context) error {
 	defer s.Cut()
 	sent := a.Clock()
 	s.Send(&wire.Frame{Hello: a.hello()})
-	short, cancel := context.WithTimeout(ctx, wire.Stalled)
+	short, cancel := context.WithTimeout(ctx, wire.StallTimeout)
 	frames, err := s.Recv(short)
 	cancel()
 	if err != nil {
@@ -282,7 +291,7 @@ func (a *Agent) converse(ctx context.Context) error {
 	if err := a.welcome(s, frames[0].Welcome, sent); err != nil {
 		return err
 	}
-	defer a.parted(s)
+	defer a.disconnected(s)
 	if a.UseHashSeed != nil {
 		a.UseHashSeed(frames[0].Welcome.HashSeed)
 	}
@@ -292,11 +301,11 @@ func (a *Agent) converse(ctx context.Context) error {
 	for rest := frames[1:]; ; {
 		for _, f := range rest {
 			if f.Fenced != nil {
-				a.parted(s)
+				a.disconnected(s)
 				return a.fenced(ctx, f.Fenced.Reason)
 			}
-			if err := panics.Call(a.Log, "a frame of the leader", func() { a.frame(f) }); err != nil {
-				return err // the next connection begins with what both sides hold
+			if err := panics.Call(a.Log, "a frame of the leader", func() { a.handleFrame(f) }); err != nil {
+				return err // the next connection resynchronizes both sides
 			}
 		}
 		if rest, err = s.Recv(ctx); err != nil {
@@ -305,7 +314,7 @@ func (a *Agent) converse(ctx context.Context) error {
 	}
 }
 
-// useKeys takes keys of values into use, if there are any.
+// useKeys installs the keys that encrypt values, if there are any.
 func (a *Agent) useKeys(keys []byte) error {
 	if len(keys) == 0 {
 		return nil
@@ -317,7 +326,8 @@ func (a *Agent) useKeys(keys []byte) error {
 	return err
 }
 
-// hello lists what the agent holds. There is no connection while it is composed.
+// hello builds the Hello frame, which lists the agent's executions. There is no connection while it
+// is built.
 func (a *Agent) hello() *wire.Hello {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -333,12 +343,12 @@ func (a *Agent) hello() *wire.Hello {
 			h.Ended = append(h.Ended, id)
 		}
 	}
-	a.endedAway = nil
-	a.told, h.Wants = a.wants.All(), a.wants.All()
+	a.endedOffline = nil
+	a.sentWants, h.Wants = a.wants.All(), a.wants.All()
 	return h
 }
 
-// welcome takes the connection into use, and sends again all requests and waits without an answer.
+// welcome adopts the connection and resends all unanswered requests and waits.
 func (a *Agent) welcome(s wire.Conn, w *wire.Welcome, sent time.Duration) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -346,43 +356,45 @@ func (a *Agent) welcome(s wire.Conn, w *wire.Welcome, sent time.Duration) error 
 		return fmt.Errorf("leader of term %d refused: term %d was seen", w.Term, a.term)
 	}
 	wasFresh := a.fresh
-	a.term, a.workspace, a.fresh, a.conn, a.unwanted = w.Term, w.Workspace, false, s, ""
+	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, s, ""
 	a.lease.short = wire.Millis(w.LeaseMS)
 	if err := a.useKeys(w.ValuesKeys); err != nil {
 		return err
 	}
 	a.confirmLocked(sent)
-	if len(a.endedAway) > 0 {
-		s.Send(&wire.Frame{Terminated: &wire.Terminated{Executions: a.endedAway}})
-		a.endedAway = nil
+	if len(a.endedOffline) > 0 {
+		s.Send(&wire.Frame{Terminated: &wire.Terminated{Executions: a.endedOffline}})
+		a.endedOffline = nil
 	}
-	a.askAgainLocked()
+	a.resendRequestsLocked()
 	if wasFresh {
 		a.registerLocked(a.manifests)
 	}
 	if !wasFresh || a.changed || a.manifests != nil {
-		// The targets may have changed since hello, or while there was no connection. Declaring them again does no harm.
-		a.askLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining}, func(scheduler.Reply) { a.hasOffered() })
+		// The targets may have changed since hello or while disconnected. Declaring them again is
+		// harmless.
+		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining}, func(scheduler.Reply) { a.markOffered() })
 	} else {
-		a.hasOffered()
+		a.markOffered()
 	}
 	for _, e := range a.executions {
-		e.selectAgainLocked()
+		e.resendSelectsLocked()
 	}
-	a.wantAgainLocked()
+	a.resendWantsLocked()
 	if a.attached != nil {
-		a.attached.askAgainLocked()
+		a.attached.resendLocked()
 	}
 	a.Log.Debug("connected to the leader", "term", w.Term, "session", a.session)
 	return nil
 }
 
-// Offered is closed when people can submit what the agent has declared, and see it run here.
+// Offered returns a channel that is closed once the declared targets can be submitted and run on
+// this agent.
 func (a *Agent) Offered() <-chan struct{} { return a.offered }
 
-func (a *Agent) hasOffered() { a.offer.Do(func() { close(a.offered) }) }
+func (a *Agent) markOffered() { a.offer.Do(func() { close(a.offered) }) }
 
-func (a *Agent) parted(s wire.Conn) {
+func (a *Agent) disconnected(s wire.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.conn == s {
@@ -390,15 +402,15 @@ func (a *Agent) parted(s wire.Conn) {
 	}
 }
 
-// frame handles one frame of the leader.
-func (a *Agent) frame(f *wire.Frame) {
+// handleFrame handles one frame from the leader.
+func (a *Agent) handleFrame(f *wire.Frame) {
 	switch {
 	case f.Assign != nil:
 		a.assigned(f.Assign)
 	case f.Abort != nil:
 		a.abort(f.Abort.Execution)
 	case f.Look != nil:
-		a.look(f.Look)
+		a.poll(f.Look)
 	case f.Probe != nil:
 		a.probe(f.Probe)
 	case f.Answer != nil:
@@ -410,7 +422,7 @@ func (a *Agent) frame(f *wire.Frame) {
 	case f.StreamPart != nil && a.attached != nil:
 		a.attached.answered(f.StreamPart)
 	case f.Nothing != nil:
-		a.nothing(f.Nothing)
+		a.handleNothing(f.Nothing)
 	case f.Renewed != nil:
 		a.renewed(f.Renewed.Seq, f.Renewed.Free)
 	case f.ValuesKeys != nil:

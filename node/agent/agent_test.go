@@ -15,7 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// aloneInATest runs an agent against leaders that the test plays, in virtual time: each connection that the agent opens comes out of the channel.
+// aloneInATest runs an agent against leaders that the test plays, in virtual time: each connection
+// that the agent opens comes out of the channel.
 func aloneInATest(t *testing.T, test func(t *testing.T, a *Agent, conns <-chan wire.Conn)) {
 	t.Helper()
 	t.Parallel()
@@ -39,7 +40,8 @@ func aloneInATest(t *testing.T, test func(t *testing.T, a *Agent, conns <-chan w
 	})
 }
 
-// A reader that goes on while hello is on its way would wait for ever if the leader did not hear of it.
+// A reader that goes on while hello is on its way would wait forever if the leader did not hear of
+// it.
 func TestAgentTellsWhatReadersWantedDuringHello(t *testing.T) {
 	aloneInATest(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		stays, leaves, begins := &execution{}, &execution{}, &execution{}
@@ -47,7 +49,7 @@ func TestAgentTellsWhatReadersWantedDuringHello(t *testing.T) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.wants.Set(stream, r, item)
-			a.wantLocked(stream)
+			a.sendWantLocked(stream)
 		}
 		want("R:1_0", stays, 3)
 		want("R:1_1", leaves, 5)
@@ -101,13 +103,14 @@ type holdingStore struct {
 
 func (s holdingStore) Hold(_ context.Context, keys []string) error { s.held <- keys; return nil }
 
-// A result waits for contact for longer than the leases of its blobs last: they are renewed before it is sent.
+// A result waits for contact for longer than the leases of its blobs last: they are renewed before
+// it is sent.
 func TestAgentHoldsTheBlobsOfWhatHasWaited(t *testing.T) {
 	aloneInATest(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		store := holdingStore{held: make(chan []string)}
 		a.mu.Lock()
 		a.Values.Blobs = store
-		a.askLocked(&scheduler.ReportResult{Session: a.session, Execution: "R:1:1",
+		a.sendRequestLocked(&scheduler.ReportResult{Session: a.session, Execution: "R:1:1",
 			Result: state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: "ab"}}}, nil)
 		a.mu.Unlock()
 		time.Sleep(3 * time.Hour)

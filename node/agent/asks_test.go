@@ -71,7 +71,7 @@ func TestManyAsksReachTheNextLeader(t *testing.T) {
 	a, _ := newLoneAgent(t)
 	a.mu.Lock()
 	for i := range many {
-		a.askLocked(&scheduler.RegisterGroup{Execution: "R:1:1", ID: i}, nil)
+		a.sendRequestLocked(&scheduler.RegisterGroup{Execution: "R:1:1", ID: i}, nil)
 	}
 	a.mu.Unlock()
 	mine, leader := wire.Pipe()
@@ -95,7 +95,8 @@ func TestManyAsksReachTheNextLeader(t *testing.T) {
 	}
 }
 
-// An execution is cancelled while its process is only being made: the process is killed all the same.
+// An execution is cancelled while its process is only being made: the process is killed all the
+// same.
 func TestAbortWhileStarting(t *testing.T) {
 	t.Parallel()
 	a, r := newLoneAgent(t)
@@ -142,22 +143,23 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	<-done
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, q := range a.asks {
+	for _, q := range a.requests {
 		if got, err := scheduler.DecodeRequest(q.body); err != nil {
 			t.Error(err)
 		} else if r := got.(*scheduler.ReportResult).Result; r.Type != state.ResultValue || string(r.Value.Data) != `"large"` {
 			t.Errorf("the result is %s", fmt.Sprintf("%+v", r))
 		}
 	}
-	if len(a.asks) != 1 {
-		t.Errorf("%d results", len(a.asks))
+	if len(a.requests) != 1 {
+		t.Errorf("%d results", len(a.requests))
 	}
 	if _, err := os.Stat(path); err == nil {
 		t.Error("the file was not released")
 	}
 }
 
-// A run of very many executions takes no more and no more memory: outcomes that are not asked for are dropped.
+// A run of very many executions takes no more and no more memory: outcomes that are not asked for
+// are dropped.
 func TestOutcomesAreBounded(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)
@@ -193,7 +195,8 @@ func TestFencedWhileValuesAreAway(t *testing.T) {
 	}
 }
 
-// An item that waits for the leader does not keep a node from stopping: its process is gone only when all that it said was heard.
+// An item that waits for the leader does not keep a node from stopping: its process is gone only
+// when all that it said was heard.
 func TestStopWhileItemsWait(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)

@@ -32,7 +32,7 @@ func (l *leaderEnd) hello() *wire.Hello {
 	return frames[0].Hello
 }
 
-// asked gives the next n requests of the stream.
+// asked returns the next n requests of the stream.
 func (l *leaderEnd) asked(n int) (out []scheduler.Request) {
 	l.t.Helper()
 	for len(out) < n {
@@ -55,8 +55,9 @@ func (l *leaderEnd) asked(n int) (out []scheduler.Request) {
 	return out
 }
 
-// TestAgentRegistersBeforeItDeclares: in each workspace that it comes to serve the manifests are there before the targets
-// are, and a session that is refused is asked for again after a while, for the workspace that was served before.
+// TestAgentRegistersBeforeItDeclares: in each workspace that it comes to serve the manifests are
+// there before the targets are, and a session that is refused is asked for again after a while, for
+// the workspace that was served before.
 func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -111,7 +112,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		l.now.Send(&wire.Frame{Refused: &wire.Refused{Reason: "it was archived"}})
 		at := time.Now()
 		third := l.hello()
-		if waited := time.Since(at); waited < refusedPause || third.Open.Session != second.Open.Session {
+		if waited := time.Since(at); waited < refusedRetryDelay || third.Open.Session != second.Open.Session {
 			t.Errorf("after a refusal session %s was asked for after %s, %s before", third.Open.Session, waited, second.Open.Session)
 		}
 		l.now.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})

@@ -1,29 +1,38 @@
-// Package agent runs the executions that the leader assigns, and reports their results. It keeps at most one connection to the leader, of which it knows
-// nothing but frames.
+// Package agent runs the executions that the leader assigns and reports their results. It maintains
+// at most one connection to the leader, with which it interacts only through frames.
 //
-// Leases: every execution has a lease, which says for how long it may run without contact. It begins with the short lease of its session. After five seconds,
-// the agent asks for the longer one of its task. It relies on that only after the answer. One renewal each second counts for all executions.
-// The supervisor (pyexec/supervisor) has the same times, and kills the executions in time if the node hangs.
+// Leases: every execution has a lease, which limits how long it may run without contact. It starts
+// with the short lease of its session. After five seconds, the agent requests the longer lease of
+// its task, and relies on it only once the leader has answered. One renewal per second covers all
+// executions. The supervisor (pyexec/supervisor) has the same deadlines and kills the executions in
+// time if the node hangs.
 //
-// Requests wait for the answer of the leader, and are sent again on each new connection, in their order. A result that cannot be delivered for a second is
-// written to disk, and a restarted node delivers it before it opens a session. If a request has waited for half an hour, the agent renews the leases of its
-// blobs before it sends it.
+// Requests stay pending until the leader answers, and are resent in order on each new connection. A
+// result that cannot be delivered for a second is written to disk, and a restarted node delivers it
+// before it opens a session. If a request has been pending for half an hour, the agent renews the
+// leases of its blobs before sending it.
 //
-// Waits: the agent answers a wait from the outcomes that it has, or asks the leader. A waiting execution uses no slot. The agent also counts the time limit of
-// a wait, so a change of the leader does not matter. A wait that suspends the execution becomes a request at its end, which is decided on what is
-// final by then. The open waits are answered right before the process is killed.
+// Waits: the agent answers a wait from its cached outcomes, or queries the leader. A waiting
+// execution uses no slot. The agent also tracks a wait's timeout, so a leader change does not
+// affect it. When a wait that suspends the execution times out, it becomes a request, which is
+// decided on the outcomes that are final by then. Open waits are answered right before the process
+// is killed.
 //
-// Checkpoints may be written faster than they can be committed. While one request with checkpoints is on its way, the agent collects the later ones, of which
-// only the newest of each name counts. They are sent before the result of the execution, so the next attempt finds the last write.
+// Checkpoints may be written faster than they can be committed. While a request with checkpoints is
+// in flight, the agent buffers later writes and keeps only the newest for each name. They are sent
+// before the execution's result, so the next attempt sees the last write.
 //
-// Assets: Python stores the files one by one and then names them. The agent writes their list as a blob, and asks the scheduler for the row. It
-// first renews the leases of files that were stored earlier, because they could be collected before the row is there.
+// Assets: Python stores the files one by one and then lists them. The agent writes the list as a
+// blob and requests the row from the scheduler. It first renews the leases of files that were
+// stored earlier, because they could be garbage collected before the row exists.
 //
-// Secrets: the leader sends the secrets of a target with the assignment, and the process of the execution gets them as environment variables after the import of
-// the module. So neither fork servers nor other executions have them. The agent hides them in everything that the execution reports: lines, errors,
-// metrics and questions. A value that contains a secret is stored twice, as people see it, and encrypted as it was. Files and pickled objects are stored as
-// they are.
+// Secrets: the leader sends a target's secrets with the assignment, and the execution's process
+// receives them as environment variables after the module is imported, so neither fork servers nor
+// other executions have them. The agent redacts them from everything that the execution reports:
+// log lines, errors, metrics and prompts. A value that contains a secret is stored twice: redacted
+// for display, and encrypted in its original form. Files and pickled objects are stored unchanged.
 //
-// A drain suspends the durable executions that only wait, without handles, so that their next attempts begin on other nodes at once and wait there. It does not answer
-// their open waits first, so no "except" or "finally" of the function runs before the process is killed.
+// A drain suspends, without handles, the durable executions that are only waiting, so that their
+// next attempts start on other nodes immediately and wait there. It does not answer their open
+// waits first, so no "except" or "finally" block of the function runs before the process is killed.
 package agent

@@ -13,21 +13,25 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// drainTick is how often a drain looks for executions that can go on elsewhere. Every sayEvery ticks, it logs what it waits for.
+// drainTick is how often a drain checks for executions that can continue elsewhere. Every
+// drainLogTicks ticks, it logs what it is waiting for.
 const (
-	drainTick = time.Second
-	sayEvery  = 10
-	// leaderPatience is how long a node that stops waits for a leader, counted from the last contact with one. An election takes a second
-	// or two.
-	leaderPatience = 5 * time.Second
+	drainTick     = time.Second
+	drainLogTicks = 10
+	// leaderTimeout is how long a stopping node waits for a leader, measured from the last contact
+	// with one. An election takes a second or two.
+	leaderTimeout = 5 * time.Second
 )
 
-// ErrStays ends a drain because the agent is to go on.
-var ErrStays = errors.New("the removal of this node was cancelled")
+// ErrRemovalCancelled cancels a drain because the agent should keep running.
+var ErrRemovalCancelled = errors.New("the removal of this node was cancelled")
 
-func stays(ctx context.Context) bool { return errors.Is(context.Cause(ctx), ErrStays) }
+func removalCancelled(ctx context.Context) bool {
+	return errors.Is(context.Cause(ctx), ErrRemovalCancelled)
+}
 
-// Resume takes work again after a drain that ended with ErrStays, or that has given the session back. It does nothing if the node stops.
+// Resume makes the agent take work again after a drain that ended with ErrRemovalCancelled or that
+// released the session. It does nothing if the node is stopping.
 func (a *Agent) Resume() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -36,47 +40,50 @@ func (a *Agent) Resume() {
 	}
 	a.draining, a.drained, a.ending = false, 0, false
 	if !a.fresh {
-		a.askLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets}, nil)
+		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets}, nil)
 	}
 	close(a.resumed)
 	a.gone, a.resumed = make(chan struct{}), make(chan struct{})
 }
 
-// Drain waits until nothing runs or ctx ends. Then it kills what still runs, and gives the session back. The leader assigns only what the running
-// executions wait for and no other node can run. Durable executions that only wait go on elsewhere at once.
+// Drain waits until no execution is running or ctx is done, then kills the remaining executions and
+// releases the session. During a drain, the leader assigns only work that the running executions
+// wait for and that no other node can run. Durable executions that are only waiting move to other
+// nodes immediately.
 //
-// A node that stops does not wait for a leader for long. Without one, it waits only for executions that still compute, because the others cannot end.
-// Results that were not delivered stay on disk for its next start.
+// A stopping node does not wait long for a leader. Without one, it waits only for executions that
+// are still computing, because the others cannot finish. Undelivered results stay on disk for the
+// next start.
 func (a *Agent) Drain(ctx context.Context, stops bool) {
-	told := make(chan struct{})
+	acked := make(chan struct{})
 	a.mu.Lock()
 	a.draining, a.stopping = true, a.stopping || stops
-	a.askLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: true}, func(scheduler.Reply) {
+	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: true}, func(scheduler.Reply) {
 		a.mu.Lock()
 		a.drained = a.Clock()
 		a.mu.Unlock()
-		close(told)
+		close(acked)
 	})
 	connected, gone := a.conn != nil, a.gone
 	a.mu.Unlock()
 	if connected { // earlier assignments arrive before this answer
 		short, cancel := context.WithTimeout(ctx, 3*time.Second)
-		a.hear(short, told, gone)
+		a.awaitAnswer(short, acked, gone)
 		cancel()
 	}
-	looking, stop := context.WithCancel(ctx)
+	drainCtx, stop := context.WithCancel(ctx)
 	a.wg.Go(func() {
 		defer stop()
-		a.clear(looking)
+		a.evacuate(drainCtx)
 	})
-	if !a.waitIdle(looking) && !stays(ctx) {
+	if !a.waitIdle(drainCtx) && !removalCancelled(ctx) {
 		a.mu.Lock()
 		a.ending = true
 		a.mu.Unlock()
 		a.Runner.KillAll()
 	}
 	stop()
-	defer a.keepResults()
+	defer a.persistResults()
 	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	if !a.leaderless() {
@@ -84,21 +91,22 @@ func (a *Agent) Drain(ctx context.Context, stops bool) {
 	}
 	left := make(chan struct{})
 	a.mu.Lock()
-	if stays(ctx) { // checked under the lock, which Resume needs
+	if removalCancelled(ctx) { // checked under the lock, which Resume needs
 		a.mu.Unlock()
 		return
 	}
-	a.askLocked(&scheduler.LoseSession{Session: a.session, Reason: "node " + a.Open.NodeName + " was stopped"},
+	a.sendRequestLocked(&scheduler.LoseSession{Session: a.session, Reason: "node " + a.Open.NodeName + " was stopped"},
 		func(scheduler.Reply) { close(left) })
 	connected = a.conn != nil
 	a.mu.Unlock()
 	if connected {
-		a.hear(short, left, gone) // the leader may be quicker to say that the session is gone
+		a.awaitAnswer(short, left, gone) // the leader may report the session gone before it answers
 	}
 }
 
-// hear waits until the leader has answered, the session is gone or ctx ends. If all other nodes have stopped, there is no leader, and it does not wait.
-func (a *Agent) hear(ctx context.Context, answer, gone <-chan struct{}) {
+// awaitAnswer waits until the leader answers, the session is gone or ctx is done. It does not wait
+// if all other nodes have stopped, because then there is no leader.
+func (a *Agent) awaitAnswer(ctx context.Context, answer, gone <-chan struct{}) {
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
 	for {
@@ -112,34 +120,35 @@ func (a *Agent) hear(ctx context.Context, answer, gone <-chan struct{}) {
 		case <-ticker.C:
 		}
 		a.mu.Lock()
-		parted := a.conn == nil
+		offline := a.conn == nil
 		a.mu.Unlock()
-		if parted && a.Deserted != nil && a.Deserted() {
+		if offline && a.Deserted != nil && a.Deserted() {
 			return
 		}
 	}
 }
 
-// leaderless tells whether the node stops and no leader has answered for a while.
+// leaderless reports whether the node is stopping and no leader has answered for leaderTimeout.
 func (a *Agent) leaderless() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.stopping && a.Clock()-a.lease.contact >= leaderPatience
+	return a.stopping && a.Clock()-a.lease.contact >= leaderTimeout
 }
 
-// keepResults writes the results to disk that no leader has taken.
-func (a *Agent) keepResults() {
+// persistResults writes to disk the results that no leader has accepted.
+func (a *Agent) persistResults() {
 	if a.Results == nil {
 		return
 	}
 	a.mu.Lock()
-	a.keepLocked(a.Clock() + 2*keepAfter)
+	a.persistResultsLocked(a.Clock() + 2*persistAfter)
 	a.mu.Unlock()
-	a.Results.settle()
+	a.Results.flush()
 }
 
-// clear moves executions that can go on elsewhere, and logs what the drain waits for, until ctx ends or only a leader could end the rest.
-func (a *Agent) clear(ctx context.Context) {
+// evacuate moves executions that can continue elsewhere and logs what the drain is waiting for,
+// until ctx is done or the remaining executions cannot finish without a leader.
+func (a *Agent) evacuate(ctx context.Context) {
 	ticker := time.NewTicker(drainTick)
 	defer ticker.Stop()
 	for n := 0; ; n++ {
@@ -153,10 +162,10 @@ func (a *Agent) clear(ctx context.Context) {
 			}
 			return
 		}
-		if n > 0 { // at first they are only on their way
+		if n > 0 { // on the first pass, their requests are merely in flight
 			left = append(left, stuck...)
 		}
-		if len(left) > 0 && n%sayEvery == 0 {
+		if len(left) > 0 && n%drainLogTicks == 0 {
 			until := "they end"
 			if deadline, ok := ctx.Deadline(); ok {
 				until = deadline.Format(time.TimeOnly)
@@ -172,9 +181,10 @@ func (a *Agent) clear(ctx context.Context) {
 	}
 }
 
-// moveLocked suspends the durable executions that only wait, for a person, a time or other executions: their next attempts
-// begin on other nodes and find the calls that these have made. It describes those that wait for the leader's answer (stuck) and
-// the others (left), and tells whether any of these can end without a leader. mu is held.
+// moveLocked suspends the durable executions that are only waiting, for a person, a time or other
+// executions. Their next attempts start on other nodes and reuse the calls already made. It returns
+// descriptions of the executions that await the leader's answer (stuck) and of the others (left),
+// and reports whether any of the latter can finish without a leader. The caller must hold mu.
 func (a *Agent) moveLocked() (left, stuck []string, computing bool) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		e := a.executions[id]
@@ -191,10 +201,10 @@ func (a *Agent) moveLocked() (left, stuck []string, computing bool) {
 			e.moving = true
 			stuck = append(stuck, e.describeLocked()+" and is to go on elsewhere")
 			var leave scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
-			if len(e.sameNode) > 0 { // the next attempt calls these again, as after a loss, because their files stay here
+			if len(e.sameNode) > 0 { // their files stay here, so the next attempt repeats them, as after a loss
 				leave = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: "node " + a.Open.NodeName + " was stopped"}}
 			}
-			e.askLocked(leave, func(r scheduler.Reply) {
+			e.sendRequestLocked(leave, func(r scheduler.Reply) {
 				if r.Err == nil {
 					a.abort(id)
 					return
@@ -211,8 +221,10 @@ func (a *Agent) moveLocked() (left, stuck []string, computing bool) {
 	return left, stuck, computing
 }
 
-// movableLocked tells whether another node can continue the execution, which only waits. With open streams, another attempt would write their items again.
-// What was assigned during the drain can run nowhere else, and neither can its calls with same_node=True. mu is held.
+// movableLocked reports whether the execution is only waiting and can continue on another node. If
+// it has open streams, another attempt would write their items again. An execution assigned during
+// the drain can run nowhere else, and neither can calls with same_node=True. The caller must hold
+// mu.
 func (e *execution) movableLocked() bool {
 	if !e.assign.StepDurable || !e.blockedLocked() || len(e.writes) > 0 || e.a.drained > 0 && e.accepted >= e.a.drained {
 		return false
@@ -225,10 +237,10 @@ func (e *execution) movableLocked() bool {
 	return true
 }
 
-// describeLocked says which execution it is and what it waits for. mu is held.
+// describeLocked describes the execution and what it is waiting for. The caller must hold mu.
 func (e *execution) describeLocked() string {
 	text := fmt.Sprintf("%s (%s/%s)", e.id, e.assign.Module, e.assign.Target)
-	if e.reported && !e.ended && slices.ContainsFunc(e.writes, func(w *writing) bool { return !w.over }) {
+	if e.reported && !e.ended && slices.ContainsFunc(e.writes, func(w *streamWriter) bool { return !w.closed }) {
 		return text + " still hands over items of a stream"
 	}
 	if e.reported && !e.ended {
@@ -256,7 +268,7 @@ func (e *execution) describeLocked() string {
 	return text
 }
 
-// waitIdle waits until no execution is held; false when ctx ended first.
+// waitIdle waits until the agent has no executions. It returns false if ctx is done first.
 func (a *Agent) waitIdle(ctx context.Context) bool {
 	for {
 		a.mu.Lock()
@@ -277,8 +289,8 @@ func (a *Agent) waitIdle(ctx context.Context) bool {
 	}
 }
 
-// Holds gives the number of executions that the agent has.
-func (a *Agent) Holds() int {
+// NumExecutions returns the number of executions that the agent holds.
+func (a *Agent) NumExecutions() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.executions)

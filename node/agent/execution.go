@@ -20,82 +20,87 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// execution is one that the agent has accepted. It exists from its assignment until its process is gone and its result, if it has one, is committed.
+// execution is an execution that the agent has accepted. It exists from its assignment until its
+// process has exited and its result, if any, is committed.
 type execution struct {
 	a   *Agent
 	id  string
 	run string
-	// assign says what to run.
+	// assign describes what to run.
 	assign *wire.Assign
-	// effects keeps the order of the requests of the process, while values are moved to and from blobs.
+	// effects keeps the process's requests in order while values are moved to and from blobs.
 	effects serial
-	// equal counts the calls of a durable run by scheduler.CallKey. Only effects touches it.
+	// equal counts the calls of a durable run by scheduler.CallKey. It is accessed only from
+	// effects.
 	equal map[string]int
-	// asks counts the questions with reuse_answer=False by their key. Only effects touches it.
-	asks map[string]int
+	// promptCounts counts the prompts with reuse_answer=False by key. It is accessed only from
+	// effects.
+	promptCounts map[string]int
 	// history is nil unless its run is durable and the mesh records observations.
 	history *history
-	// lost says why checkpoints were not saved, nil once the process knows it. Only effects touches it.
-	lost   error
-	ctx    context.Context // ends with the process, or with the agent
-	cancel context.CancelFunc
-	series *series // of its metrics
-	// mask hides the secrets that the process knows. Only Log touches lines.
+	// saveErr records why checkpoints were not saved, and is cleared once the process has been
+	// notified. It is accessed only from effects.
+	saveErr error
+	ctx     context.Context // canceled when the process exits or the agent stops
+	cancel  context.CancelFunc
+	series  *series // of its metrics
+	// mask redacts the secrets available to the process. Only Log accesses lines.
 	mask  atomic.Pointer[mask.Masker]
 	lines mask.Lines
 	files *assetFiles
-	// backlog are the bytes of items of streams that wait for the leader.
+	// backlog limits the bytes of stream items that are waiting for the leader.
 	backlog *semaphore.Weighted
 
 	// The rest is guarded by a.mu.
-	selects map[int64]*selecting
-	// suspending: its suspension was asked for.
+	selects map[int64]*pendingSelect
+	// suspending reports that a suspension has been requested.
 	suspending bool
-	moving     bool            // likewise, as the node is stopping
+	moving     bool            // likewise, because the node is stopping
 	sameNode   map[string]bool // its calls that only this node may run
-	calls      int             // of tasks that the leader has not answered
-	reported   bool            // a result was handed to the leader
-	committed  bool            // and the leader has it
-	aborted    bool            // the leader wants no result
-	ended      bool            // the process is gone
+	calls      int             // task calls that the leader has not answered
+	reported   bool            // a result was submitted to the leader
+	committed  bool            // the leader has committed that result
+	aborted    bool            // the leader needs no result
+	ended      bool            // the process has exited
 	void       bool            // the session is lost
-	// accepted is when it was assigned. lease is the longer one that it has, 0 = none; extended says that the agent has asked for it.
-	accepted, lease time.Duration
-	extended        bool
-	overdue         bool                    // it was killed as its lease had run out
-	writes          []*writing              // streams, in the order in which it has opened them
-	reads           map[int64]*subscription // by subscription
-	idleWaits       map[int64]bool          // its waits for streams, in which it needs no slot
-	releasing       bool                    // it is about to give its slot back
-	unsaved         checkpointWrites        // that were not sent yet
-	saving          int                     // how many requests with others wait for an answer
-	used, told      *state.Usage            // the latest figures, and those that went with the result
-	failedItems     int                     // of a batch
+	// accepted is the time of the assignment. lease is the extended lease, or 0 if there is none.
+	// extended reports that the agent has requested it.
+	accepted, lease     time.Duration
+	extended            bool
+	overdue             bool                    // killed because its lease expired
+	writes              []*streamWriter         // streams, in the order in which they were opened
+	reads               map[int64]*subscription // by subscription
+	idleWaits           map[int64]bool          // its stream waits, during which it needs no slot
+	releasing           bool                    // it is about to release its slot
+	unsaved             checkpointWrites        // not sent yet
+	saving              int                     // checkpoint requests in flight
+	used, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
+	failedItems         int                     // of a batch
 }
 
 var _ pyexec.Caller = (*execution)(nil)
 
-// assigned accepts an execution, once.
+// assigned accepts an assignment and ignores duplicates.
 func (a *Agent) assigned(w *wire.Assign) {
 	id, ok := state.ParseExecutionID(w.Execution)
 	a.mu.Lock()
 	if !ok || a.executions[w.Execution] != nil || a.known.Has(w.Execution) {
 		a.mu.Unlock()
-		return // known, and its result is on its way already (node/RULES.md 3)
+		return // a duplicate, whose result is already on its way (node/RULES.md 3)
 	}
-	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*selecting{}, files: newAssetFiles(), accepted: a.Clock(),
+	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, files: newAssetFiles(), accepted: a.Clock(),
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
 	e.ctx, e.cancel = context.WithCancel(a.Ctx)
 	e.history = newHistory(w.History, w.Checkpoints)
 	e.series = newSeries(e.keepMetric, e.warnMetric)
 	a.executions[e.id] = e
-	a.stir()
+	a.signalBusy()
 	if a.runs[e.run] == nil {
 		a.runs[e.run] = &runCache{outcomes: map[string]*wire.Outcome{}}
 	}
 	a.runs[e.run].live++
 	a.mu.Unlock()
-	a.Trace.At(e.id, "assign_received")
+	a.Trace.Record(e.id, "assign_received")
 	a.wg.Go(func() {
 		if err := panics.Call(a.Log, "the start of execution "+e.id, e.start); err != nil {
 			e.fail(bugMessage + err.Error())
@@ -103,10 +108,10 @@ func (a *Agent) assigned(w *wire.Assign) {
 	})
 }
 
-// bugMessage begins the error of an execution with which the node ran into a bug.
+// bugMessage is the prefix of an execution's error when the cause is a bug in the node.
 const bugMessage = "the node could not do what this needs, which is a bug: "
 
-// do queues a request of the process. If it meets a bug of the node, only this execution fails.
+// do queues a request from the process. If it panics, only this execution fails.
 func (e *execution) do(f func()) {
 	e.effects.do(func() {
 		if err := panics.Call(e.a.Log, "execution "+e.id, f); err != nil {
@@ -116,17 +121,17 @@ func (e *execution) do(f func()) {
 	})
 }
 
-// levelWarning is the level of a warning in the log of a run.
+// levelWarning is the level of a warning in a run's log.
 const levelWarning = 4
 
-// start gives the execution to Python.
+// start passes the execution to the runner.
 func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Items: e.assign.Items, Run: e.run, Memo: e.assign.Memo, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, Outside: e.assign.Root || e.assign.Edited,
 		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs)}
 	for i, v := range e.assign.Arguments {
-		arg, err := e.give(e.ctx, &v)
+		arg, err := e.loadValue(e.ctx, &v)
 		if err != nil {
 			e.fail(fmt.Sprintf("argument %d: %v", i, err))
 			return
@@ -149,19 +154,19 @@ func (e *execution) start() {
 	for e.admitted() {
 		err := e.a.Runner.Run(job, e)
 		if errors.Is(err, pyexec.ErrFenced) {
-			e.a.refused() // nothing was started
+			e.a.runnerFenced() // nothing was started
 			continue
 		}
 		if err != nil {
 			e.fail(err.Error())
-		} else if e.unwanted() {
-			e.a.Runner.Kill(e.id) // an abort that came meanwhile found no process
+		} else if e.obsolete() {
+			e.a.Runner.Kill(e.id) // an abort in the meantime had no process to kill
 		}
 		return
 	}
 }
 
-// WarnOnce logs a warning, if no other execution of the run has logged the same one here.
+// WarnOnce logs a warning unless an execution of the same run has already logged it on this agent.
 func (e *execution) WarnOnce(text string) {
 	e.a.mu.Lock()
 	c := e.a.runs[e.run]
@@ -175,18 +180,19 @@ func (e *execution) WarnOnce(text string) {
 	}
 }
 
-// unwanted tells whether the result of the execution does not count any more.
-func (e *execution) unwanted() bool {
+// obsolete reports whether the execution's result no longer counts.
+func (e *execution) obsolete() bool {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	return e.aborted || e.void
 }
 
-// admitted tells whether the execution may begin now. It waits for a runner that is being revived after a fence.
+// admitted reports whether the execution may start now. It waits for a runner that is being revived
+// after a fence.
 func (e *execution) admitted() bool {
 	for {
 		e.a.mu.Lock()
-		gone, fenced, reviving := e.aborted || e.void, e.a.ending || e.a.lease.over(e, e.a.Clock()), e.a.lease.reviving
+		gone, fenced, reviving := e.aborted || e.void, e.a.ending || e.a.lease.expired(e, e.a.Clock()), e.a.lease.reviving
 		e.a.mu.Unlock()
 		switch {
 		case gone:
@@ -202,7 +208,7 @@ func (e *execution) admitted() bool {
 	}
 }
 
-// fail ends an execution that has never begun.
+// fail ends an execution that never started.
 func (e *execution) fail(message string) {
 	e.Result(pyexec.Result{Error: &pyexec.Error{Type: pyexec.TypeInternal, Message: message}})
 	e.Terminated()
@@ -217,7 +223,7 @@ func (a *Agent) abort(id string) {
 	if e != nil {
 		replies = e.giveUpLocked()
 		e.aborted = true
-		e.cancel() // values on their way to or from it are not wanted
+		e.cancel() // values in transfer are no longer needed
 		a.forgetLocked(e)
 	}
 	a.mu.Unlock()
@@ -229,22 +235,23 @@ func (a *Agent) abort(id string) {
 	}
 }
 
-// IdleNow tells whether the agent holds no execution.
+// IdleNow reports whether the agent holds no executions.
 func (a *Agent) IdleNow() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.executions) == 0
 }
 
-// forgetLocked drops an execution whose process is gone and whose result is settled. mu is held.
+// forgetLocked drops an execution whose process has exited and whose result is settled. The caller
+// must hold mu.
 func (a *Agent) forgetLocked(e *execution) {
 	if !e.ended || !(e.committed || e.aborted || e.void) || a.executions[e.id] != e {
 		return
 	}
 	delete(a.executions, e.id)
 	a.known.Add(e.id)
-	if untold := e.untoldLocked(); (e.extended || len(e.writes) > 0 || untold != nil) && !e.void {
-		a.askLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: untold}, nil)
+	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.void {
+		a.sendRequestLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
 	}
 	if c := a.runs[e.run]; c != nil {
 		if c.live--; c.live == 0 {
@@ -259,7 +266,7 @@ func (a *Agent) forgetLocked(e *execution) {
 
 // Result reports how the function ended, after all its earlier requests.
 func (e *execution) Result(r pyexec.Result) {
-	e.a.Trace.At(e.id, "body_result")
+	e.a.Trace.Record(e.id, "body_result")
 	e.series.end()
 	e.do(func() {
 		result, err := e.result(r)
@@ -285,21 +292,21 @@ func (e *execution) Result(r pyexec.Result) {
 	})
 }
 
-// result stores the values of a result, and gives it in the form of the state.
+// result stores the values of a result and converts it to a state.Result.
 func (e *execution) result(r pyexec.Result) (state.Result, error) {
 	if r.Value != nil && !r.Timeout && r.Error == nil {
-		value, err := e.keep(e.ctx, r.Value)
+		value, err := e.storeValue(e.ctx, r.Value)
 		return state.Result{Type: state.ResultValue, Value: &value}, err
 	}
-	r.Error = hideError(e.mask.Load(), r.Error)
+	r.Error = redactError(e.mask.Load(), r.Error)
 	return resultToState(r), nil
 }
 
-// where names the execution in the tracebacks of its callers.
+// where identifies the execution in the tracebacks of its callers.
 func (e *execution) where() string {
 	place := "run " + e.run
 	if id, ok := state.ParseExecutionID(e.id); ok && id.Step > 1 {
-		place = fmt.Sprintf("step %s:%d", e.run, id.Step) // as commands take it
+		place = fmt.Sprintf("step %s:%d", e.run, id.Step) // the form that commands accept
 	}
 	call := e.assign.Target
 	if e.assign.Items == 0 {
@@ -314,15 +321,16 @@ func (e *execution) report(result state.Result) {
 	if e.reported || e.aborted || e.void {
 		return
 	}
-	e.reported, e.told = true, e.used
-	e.writeLocked()
+	e.reported, e.reportedUsage = true, e.used
+	e.flushStreamsLocked()
 	e.saveLocked()
 	e.releaseSlotLocked()
-	e.boundLocked()
-	e.a.askLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used, FailedItems: e.failedItems}, e.resultAnswered)
+	e.applyTimeoutLocked()
+	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used, FailedItems: e.failedItems}, e.resultAnswered)
 }
 
-// resultAnswered is called when the result is committed, or refused for good because the leader has decided otherwise.
+// resultAnswered is called when the result is committed, or permanently refused because the leader
+// has decided otherwise.
 func (e *execution) resultAnswered(reply scheduler.Reply) {
 	if reply.Err != nil && reply.Err.Code != scheduler.CodeFenced {
 		// The result is too large, for example. The execution still needs one.
@@ -338,12 +346,14 @@ func (e *execution) resultAnswered(reply scheduler.Reply) {
 	e.a.forgetLocked(e)
 }
 
-// Terminated is called when the process group is gone, so the slot is free. If the process ended without a result, the runner has already reported one.
+// Terminated is called when the process group is gone, so the slot is free. If the process ended
+// without a result, the runner has already reported one.
 func (e *execution) Terminated() {
 	e.do(func() { e.end("") })
 }
 
-// Lost is called when the end of the lease, of the supervisor or of a drain has killed the process.
+// Lost is called when the process was killed by lease expiry, the supervisor's exit or the end of a
+// drain.
 func (e *execution) Lost() {
 	e.do(func() {
 		e.a.mu.Lock()
@@ -377,13 +387,14 @@ func (e *execution) end(lost string) {
 	}
 	e.abandonLocked(reason, lost)
 	if a.conn == nil {
-		a.endedAway = append(a.endedAway, e.id)
+		a.endedOffline = append(a.endedOffline, e.id)
 	}
 	a.sendLocked(&wire.Frame{Terminated: &wire.Terminated{Executions: []string{e.id}}})
 	a.forgetLocked(e)
 }
 
-// zoneOffset returns the seconds by which a time zone is ahead of UTC at a Unix time in milliseconds.
+// zoneOffset returns the seconds by which a time zone is ahead of UTC at a Unix time in
+// milliseconds.
 func zoneOffset(name string, at int64) int {
 	zone, err := timezones.Load(name)
 	if err != nil {

@@ -24,12 +24,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// filesAtOnce is how many files of an execution are stored or written at once. Each of them waits for disks.
-const filesAtOnce = 16
+// maxParallelFiles is how many files of an execution are stored or written at once. Each of them
+// waits for disks.
+const maxParallelFiles = 16
 
-// assetFiles are the files that an execution has stored or is storing.
+// assetFiles tracks the files that an execution has stored or is storing.
 type assetFiles struct {
-	turn chan struct{} // as many as may be on their way
+	sem chan struct{} // limits concurrent transfers
 
 	mu     sync.Mutex // guards stored
 	stored map[string]storedFile
@@ -41,7 +42,7 @@ type storedFile struct {
 }
 
 func newAssetFiles() *assetFiles {
-	return &assetFiles{turn: make(chan struct{}, filesAtOnce), stored: map[string]storedFile{}}
+	return &assetFiles{sem: make(chan struct{}, maxParallelFiles), stored: map[string]storedFile{}}
 }
 
 func (f *assetFiles) add(key string, size int64) {
@@ -50,7 +51,8 @@ func (f *assetFiles) add(key string, size int64) {
 	f.stored[key] = storedFile{size, time.Now()}
 }
 
-// size gives the size of a file that the execution has stored, and whether its lease still lasts long enough.
+// size returns the size of a file that the execution has stored, and whether enough of its lease
+// remains.
 func (f *assetFiles) size(key string) (size int64, leased, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,13 +60,14 @@ func (f *assetFiles) size(key string) (size int64, leased, ok bool) {
 	return s.size, ok && time.Since(s.at) < blob.Lease/2, ok
 }
 
-// aside does something with a file when it is its turn, in parallel with the other requests of the process.
-func (e *execution) aside(do func() error, done func(error)) {
+// transferAsync runs a file operation, subject to maxParallelFiles, in parallel with the process's
+// other requests.
+func (e *execution) transferAsync(do func() error, done func(error)) {
 	e.a.wg.Go(func() {
 		select {
-		case e.files.turn <- struct{}{}:
+		case e.files.sem <- struct{}{}:
 			err := do()
-			<-e.files.turn
+			<-e.files.sem
 			done(err)
 		case <-e.ctx.Done():
 			done(e.ctx.Err())
@@ -75,7 +78,7 @@ func (e *execution) aside(do func() error, done func(error)) {
 // UploadBlob stores a file.
 func (e *execution) UploadBlob(path string, reply func(string, error)) {
 	var key string
-	e.aside(func() (err error) {
+	e.transferAsync(func() (err error) {
 		key, err = e.upload(path)
 		return err
 	}, func(err error) { reply(key, err) })
@@ -100,7 +103,7 @@ func (e *execution) upload(path string) (string, error) {
 
 // DownloadBlob writes a blob to a file of the execution.
 func (e *execution) DownloadBlob(key, path string, part pyexec.Part, reply func(error)) {
-	e.aside(func() error { return e.download(key, path, part) }, reply)
+	e.transferAsync(func() error { return e.download(key, path, part) }, reply)
 }
 
 func (e *execution) download(key, target string, part pyexec.Part) error {
@@ -135,7 +138,7 @@ func (e *execution) download(key, target string, part pyexec.Part) error {
 	return nil
 }
 
-// writeCopy writes a file, which replaces an existing one. No other program sees a part of it.
+// writeCopy writes a file atomically, replacing any existing one.
 func writeCopy(from io.Reader, target string) error {
 	dir := filepath.Dir(target)
 	if err := os.MkdirAll(dir, 0o777); err != nil {
@@ -145,7 +148,7 @@ func writeCopy(from io.Reader, target string) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(to.Name()) // renamed by then, unless an error is on its way
+	defer os.Remove(to.Name()) // already renamed unless there was an error
 	_, err = io.Copy(to, from)
 	if err := errors.Join(err, to.Close()); err != nil {
 		return err
@@ -153,31 +156,33 @@ func writeCopy(from io.Reader, target string) error {
 	return os.Rename(to.Name(), target)
 }
 
-// PersistAsset makes an asset: it stores the list of its files, and asks the leader for its row.
+// PersistAsset creates an asset: it stores the file list and requests the asset's row from the
+// leader.
 func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
 	e.do(func() {
 		list, err := e.assetList(req)
 		var r *scheduler.PersistAsset
 		if err == nil {
-			r, err = e.a.Values.persisted(e.ctx, list)
+			r, err = e.a.Values.storeAssetList(e.ctx, list)
 		}
 		if err != nil {
 			reply(pyexec.AssetReply{}, err)
 			return
 		}
 		r.Execution = e.id
-		e.ask(r, func(p scheduler.Reply) {
+		e.sendRequest(r, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(pyexec.AssetReply{}, errors.New(p.Err.Message))
 				return
 			}
-			ref, err := named(*p.Answer.Asset)
+			ref, err := encodeReference(*p.Answer.Asset)
 			reply(pyexec.AssetReply{AssetID: p.Answer.Asset.ID, Reference: ref}, err)
 		})
 	})
 }
 
-// assetList gives the list of the files of an asset. All of them are stored, and stay until a row refers to them.
+// assetList returns an asset's file list. All the files are stored, and are retained until a row
+// refers to them.
 func (e *execution) assetList(req pyexec.AssetRequest) (asset.List, error) {
 	list := asset.List{Name: req.Name, Entries: map[string]asset.Entry{}}
 	if req.Name != nil && *req.Name == "" {
@@ -210,14 +215,15 @@ func (e *execution) assetList(req pyexec.AssetRequest) (asset.List, error) {
 			return list, err
 		}
 		size, _, _ := e.files.size(key)
-		list.Entries[name] = asset.Entry{BlobKey: key, Size: size, Metadata: typeOf(name)}
+		list.Entries[name] = asset.Entry{BlobKey: key, Size: size, Metadata: fileMetadata(name)}
 	}
 	err := e.a.Values.Blobs.Hold(e.ctx, slices.Collect(maps.Keys(held)))
 	return list, err
 }
 
-// typeOf is the metadata of a file that is stored under its name: its media type, where the name tells one.
-func typeOf(name string) map[string]any {
+// fileMetadata returns the metadata of a file stored under name: its media type, if the name
+// implies one.
+func fileMetadata(name string) map[string]any {
 	kind, _, _ := strings.Cut(mime.TypeByExtension(filepath.Ext(name)), ";")
 	if kind == "" {
 		return nil
@@ -225,10 +231,10 @@ func typeOf(name string) map[string]any {
 	return map[string]any{"type": kind}
 }
 
-// GetAsset reads which files an asset has. The execution depends on it from then on.
+// GetAsset reads an asset's file list. The execution depends on the asset from then on.
 func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) {
 	e.do(func() {
-		e.ask(&scheduler.UseAsset{Execution: e.id, Asset: id}, func(p scheduler.Reply) {
+		e.sendRequest(&scheduler.UseAsset{Execution: e.id, Asset: id}, func(p scheduler.Reply) {
 			if p.Err != nil {
 				message := p.Err.Message
 				if p.Err.Code == scheduler.CodeNotFound {
@@ -242,8 +248,8 @@ func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) 
 	})
 }
 
-// persisted stores the list of an asset, and gives what its row is to say.
-func (v Values) persisted(ctx context.Context, list asset.List) (*scheduler.PersistAsset, error) {
+// storeAssetList stores an asset's file list and returns the request that creates its row.
+func (v Values) storeAssetList(ctx context.Context, list asset.List) (*scheduler.PersistAsset, error) {
 	text, err := asset.Encode(list)
 	if err != nil {
 		return nil, err
@@ -253,14 +259,14 @@ func (v Values) persisted(ctx context.Context, list asset.List) (*scheduler.Pers
 		r.Name = *list.Name
 	}
 	if path, entry, ok := list.Only(); ok {
-		metadata, _ := json.Marshal(entry.Metadata) // was decoded from JSON, or made here
+		metadata, _ := json.Marshal(entry.Metadata) // cannot fail: decoded from JSON or built here
 		r.Entry = &state.AssetEntry{Path: path, BlobKey: entry.BlobKey, Size: entry.Size, Metadata: metadata}
 	}
 	r.BlobKey, _, err = v.Blobs.Put(ctx, bytes.NewReader(text))
 	return r, err
 }
 
-// entries reads the list of an asset.
+// entries reads an asset's file list.
 func (v Values) entries(ctx context.Context, key string) (pyexec.AssetEntries, error) {
 	file, err := v.Blobs.Path(ctx, key)
 	if err != nil {

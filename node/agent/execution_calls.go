@@ -16,19 +16,20 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Submit makes a call. The requests of one execution are sent in order, without waiting for each other's commits.
+// Submit submits a call. An execution's requests are sent in order, without waiting for earlier
+// ones to commit.
 func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitReply, error)) {
 	received := time.Now()
 	r := &scheduler.SubmitStep{Parent: e.id, Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
 		Given: scheduler.Given(slices.Values(req.Fields))}
-	hints, wrong := readOptions(r, req.Options)
+	hints, optionsErr := readOptions(r, req.Options)
 	e.do(func() {
-		if wrong != nil {
-			reply(pyexec.SubmitReply{}, wrong)
+		if optionsErr != nil {
+			reply(pyexec.SubmitReply{}, optionsErr)
 			return
 		}
 		for i, v := range req.Arguments {
-			arg, err := e.keep(e.ctx, &v)
+			arg, err := e.storeValue(e.ctx, &v)
 			if err != nil {
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: fmt.Sprintf("argument %d: %v", i, err)})
 				return
@@ -36,7 +37,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			r.Arguments = append(r.Arguments, arg)
 		}
 		r.Item = e.itemCall(req.Item)
-		e.count(r, req.Turn)
+		e.numberCall(r, req.Turn)
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++
@@ -47,16 +48,16 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 				return
 			}
 			if r.SameNode {
-				e.calledHere(p.Answer.ExecutionID)
+				e.markSameNode(p.Answer.ExecutionID)
 			}
-			e.a.Trace.Noted(p.Answer.ExecutionID, "submit_received", received)
+			e.a.Trace.RecordAt(p.Answer.ExecutionID, "submit_received", received)
 			reply(pyexec.SubmitReply{ExecutionID: p.Answer.ExecutionID, Module: p.Answer.Module, Target: p.Answer.Target}, nil)
 		}})
 	})
 }
 
-// calledHere notes a call that only this node may run.
-func (e *execution) calledHere(id string) {
+// markSameNode records a call that only this node may run.
+func (e *execution) markSameNode(id string) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if e.sameNode == nil {
@@ -65,16 +66,17 @@ func (e *execution) calledHere(id string) {
 	e.sameNode[id] = true
 }
 
-// callAnswered notes that one call less waits for the leader.
+// callAnswered decrements the number of calls that are waiting for the leader.
 func (e *execution) callAnswered() {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.calls--
 }
 
-// count numbers the equal calls of an execution in a durable run, so that each of them finds its own earlier result.
-func (e *execution) count(r *scheduler.SubmitStep, turn pyexec.Turn) {
-	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // its place in its batch identifies it
+// numberCall numbers the equal calls of an execution in a durable run, so that each of them matches
+// its own earlier result.
+func (e *execution) numberCall(r *scheduler.SubmitStep, turn pyexec.Turn) {
+	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
 		r.Replay.Answer = e.history.answers[r.Replay.Call]
 	}
@@ -99,24 +101,24 @@ func (e *execution) count(r *scheduler.SubmitStep, turn pyexec.Turn) {
 	e.equal[key], e.equal[stable] = r.Equal+1, ordinal+1
 }
 
-// ask sends a request in the name of the execution's session.
-func (e *execution) ask(r scheduler.Request, done func(scheduler.Reply)) {
+// sendRequest sends a request on behalf of the execution's session.
+func (e *execution) sendRequest(r scheduler.Request, done func(scheduler.Reply)) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	e.askLocked(r, done)
+	e.sendRequestLocked(r, done)
 }
 
-func (e *execution) askLocked(r scheduler.Request, done func(scheduler.Reply)) {
+func (e *execution) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply)) {
 	if e.void || e.aborted {
 		return // the process is being killed
 	}
 	if session := scheduler.SessionOf(r); session != nil {
 		*session = e.a.session
 	}
-	e.a.askLocked(r, done)
+	e.a.sendRequestLocked(r, done)
 }
 
-// Cancel ends other executions and their descendants, and inputs.
+// Cancel cancels other executions with their descendants, and inputs.
 func (e *execution) Cancel(req pyexec.CancelRequest, reply func(error)) {
 	e.do(func() {
 		handles := cancelHandles(req.Handles)
@@ -124,7 +126,8 @@ func (e *execution) Cancel(req pyexec.CancelRequest, reply func(error)) {
 	})
 }
 
-// cancelHandles cancels executions, some hundreds in a request, and reports the first refusal once all are answered.
+// cancelHandles cancels executions, several hundred per request, and reports the first refusal once
+// all requests are answered.
 func (e *execution) cancelHandles(handles []string, done func(error)) {
 	parts := slices.Collect(slices.Chunk(handles, wire.HandlesPerRequest))
 	if len(parts) == 0 {
@@ -148,10 +151,10 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 	}
 }
 
-// cancelPart cancels some executions and inputs in one request. If the changes do not fit an entry, because inputs may be large, it cancels one half
-// after the other.
+// cancelPart cancels executions and inputs in one request. If the changes do not fit in an entry,
+// because inputs may be large, it cancels one half after the other.
 func (e *execution) cancelPart(handles []string, done func(error)) {
-	e.ask(&scheduler.CancelHandles{Execution: e.id, Handles: handles}, func(p scheduler.Reply) {
+	e.sendRequest(&scheduler.CancelHandles{Execution: e.id, Handles: handles}, func(p scheduler.Reply) {
 		switch half := len(handles) / 2; {
 		case p.Err == nil:
 			done(nil)
@@ -172,18 +175,18 @@ func (e *execution) cancelPart(handles []string, done func(error)) {
 // Group names a group of calls.
 func (e *execution) Group(id int, name string) {
 	e.do(func() {
-		e.ask(&scheduler.RegisterGroup{Execution: e.id, ID: id, Name: e.mask.Load().Text(name)}, nil)
+		e.sendRequest(&scheduler.RegisterGroup{Execution: e.id, ID: id, Name: e.mask.Load().Text(name)}, nil)
 	})
 }
 
-// Label gives the run labels.
+// Label sets labels on the run.
 func (e *execution) Label(labels map[string]string, reply func(error)) {
 	e.do(func() {
 		m, shown := e.mask.Load(), state.Labels{}
 		for name, value := range labels {
 			shown[m.Text(name)] = m.Text(value)
 		}
-		e.ask(&scheduler.LabelRun{Execution: e.id, Labels: shown}, func(p scheduler.Reply) {
+		e.sendRequest(&scheduler.LabelRun{Execution: e.id, Labels: shown}, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: "label_error", Message: p.Err.Message})
 				return
@@ -193,10 +196,10 @@ func (e *execution) Label(labels map[string]string, reply func(error)) {
 	})
 }
 
-// logPatience is how long the values of a line may take to be stored.
-const logPatience = 10 * time.Second
+// logStoreTimeout bounds the time to store the values of a log line.
+const logStoreTimeout = 10 * time.Second
 
-// Log keeps a line that the function logged. It blocks while the queue of lines is full.
+// Log records a line that the function logged. It blocks while the line queue is full.
 func (e *execution) Log(level int, template *string, values map[string]pyexec.Value) {
 	m := e.mask.Load()
 	if m != nil && template != nil {
@@ -206,16 +209,16 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 	line := journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(),
 		Level: level, Template: template}
 	if len(values) > 0 {
-		ctx, cancel := context.WithTimeout(e.ctx, logPatience)
+		ctx, cancel := context.WithTimeout(e.ctx, logStoreTimeout)
 		defer cancel()
 		line.Values = map[string]journal.Value{}
 		for name, v := range values {
 			var kept journal.Value
-			v, _, err := e.a.Values.hide(m, v)
+			v, _, err := e.a.Values.redact(m, v)
 			if err == nil {
 				kept, err = e.a.Values.toJournal(ctx, &v)
 			}
-			if err != nil { // the line counts more than the value
+			if err != nil { // keep the line even if the value is lost
 				text, _ := json.Marshal("(this value could not be kept: " + err.Error() + ")")
 				kept = journal.Value{Type: "raw", Data: text}
 			}
@@ -225,7 +228,7 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 	e.a.Lines.Add(line)
 }
 
-// DefineMetric says how a metric is drawn.
+// DefineMetric sets how a metric is displayed.
 func (e *execution) DefineMetric(key string, d pyexec.MetricDefinition) {
 	m := e.mask.Load()
 	for _, text := range []**string{&d.Group, &d.GroupUnits, &d.Scale, &d.Units} {
@@ -237,7 +240,7 @@ func (e *execution) DefineMetric(key string, d pyexec.MetricDefinition) {
 	e.series.define(m.Text(key), d)
 }
 
-// Metric takes a point of a metric. It blocks while the queue of metrics is full.
+// Metric records a point of a metric. It blocks while the metrics queue is full.
 func (e *execution) Metric(key string, value float64, at *float64) {
 	e.series.record(e.mask.Load().Text(key), value, at)
 }

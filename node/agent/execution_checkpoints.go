@@ -11,10 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxUnsaved is how many bytes of checkpoints are collected for one request, which has to fit an entry.
+// maxUnsaved is how many bytes of checkpoints are buffered for one request, which must fit in an
+// entry.
 const maxUnsaved = 64 << 10
 
-// checkpointWrites are collected while an earlier request with checkpoints is on its way, because a loop may write faster than can be committed.
+// checkpointWrites buffers writes while an earlier checkpoint request is in flight, because a loop
+// may write faster than writes can be committed.
 type checkpointWrites struct {
 	list  []scheduler.CheckpointWrite
 	bytes int
@@ -22,7 +24,7 @@ type checkpointWrites struct {
 	observed []state.Observation
 }
 
-// add takes over writes that belong together. Of several writes to one checkpoint, the newest counts.
+// add buffers writes that belong together. The newest write to each checkpoint wins.
 func (c *checkpointWrites) add(writes ...scheduler.CheckpointWrite) {
 	for _, w := range writes {
 		c.list = slices.DeleteFunc(c.list, func(old scheduler.CheckpointWrite) bool { return old.Name == w.Name })
@@ -36,11 +38,11 @@ func (c *checkpointWrites) add(writes ...scheduler.CheckpointWrite) {
 	}
 }
 
-// checkpoints gives the checkpoints with which the execution begins.
+// checkpoints returns the checkpoints with which the execution starts.
 func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
 	given := map[string]pyexec.Value{}
 	for _, c := range e.assign.Checkpoints {
-		value, err := e.give(e.ctx, c.Value)
+		value, err := e.loadValue(e.ctx, c.Value)
 		if err != nil {
 			return nil, fmt.Errorf("checkpoint %s: %w", c.Name, err)
 		}
@@ -55,9 +57,9 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		defer done()
 		var writes []scheduler.CheckpointWrite
 		for name, v := range update.Set {
-			value, err := e.keep(e.ctx, &v)
+			value, err := e.storeValue(e.ctx, &v)
 			if err != nil {
-				e.unsavable(fmt.Sprintf("checkpoint %s: %v", name, err))
+				e.saveFailed(fmt.Sprintf("checkpoint %s: %v", name, err))
 				return
 			}
 			writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: &value})
@@ -78,7 +80,7 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		}
 		e.a.mu.Unlock()
 		if err != nil {
-			e.unsavable(err.Error())
+			e.saveFailed(err.Error())
 		}
 		for _, text := range update.Warnings {
 			e.warn(text)
@@ -86,23 +88,24 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 	})
 }
 
-// saveLocked sends the collected checkpoints. Later requests of the process are decided after them. mu is held.
+// saveLocked sends the buffered checkpoints. The process's later requests are decided after them.
+// The caller must hold mu.
 func (e *execution) saveLocked() {
 	if len(e.unsaved.list) == 0 && len(e.unsaved.observed) == 0 {
 		return
 	}
-	e.writeLocked() // a checkpoint may say that an item was handed over
+	e.flushStreamsLocked() // a checkpoint may record that an item was written
 	r := &scheduler.SaveCheckpoints{Execution: e.id, Writes: e.unsaved.list}
 	for _, batch := range e.history.batchesLocked(e.unsaved.observed) {
 		if r.Observed = batch; batch.More {
-			e.askLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: batch}, nil)
+			e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: batch}, nil)
 		}
 	}
 	e.unsaved = checkpointWrites{}
 	e.saving++
-	e.askLocked(r, func(p scheduler.Reply) {
+	e.sendRequestLocked(r, func(p scheduler.Reply) {
 		if p.Err != nil && p.Err.Code != scheduler.CodeFenced && p.Err.Code != scheduler.CodeCancelled {
-			e.do(func() { e.unsavable(p.Err.Message) })
+			e.do(func() { e.saveFailed(p.Err.Message) })
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
@@ -112,30 +115,31 @@ func (e *execution) saveLocked() {
 	})
 }
 
-// unsavable logs that checkpoints are not saved, and makes the next flush fail. Only effects calls it.
-func (e *execution) unsavable(why string) {
+// saveFailed logs that checkpoints were not saved and makes the next flush fail. It is called only
+// from effects.
+func (e *execution) saveFailed(why string) {
 	why = e.mask.Load().Text("checkpoints were not saved: " + why)
-	e.lost = &pyexec.RequestError{Code: "flush_error", Message: why}
+	e.saveErr = &pyexec.RequestError{Code: "flush_error", Message: why}
 	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: 5, Template: &why})
 }
 
-// Flush answers when all earlier writes of the execution are committed.
+// Flush replies when all earlier writes of the execution are committed.
 func (e *execution) Flush(reply func(error)) {
 	e.do(func() {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.saveLocked()
-		e.askLocked(&scheduler.SaveCheckpoints{Execution: e.id}, func(p scheduler.Reply) {
+		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id}, func(p scheduler.Reply) {
 			e.do(func() {
 				switch {
 				case p.Err != nil:
 					reply(&pyexec.RequestError{Code: "flush_error", Message: p.Err.Message})
-				case e.lost != nil:
-					reply(e.lost)
+				case e.saveErr != nil:
+					reply(e.saveErr)
 				default:
 					reply(nil)
 				}
-				e.lost = nil
+				e.saveErr = nil
 			})
 		})
 	})

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// holdTimeout is how long a strict execution may hold a new call without repeating a recorded one.
+	// holdTimeout is how long a strict execution may hold a new call without repeating a recorded
+	// one.
 	holdTimeout = 30 * time.Second
 	// readTimeout is how long the leader may take to describe a recorded call.
 	readTimeout = 10 * time.Second
@@ -23,19 +24,19 @@ const (
 // divergence tracks whether a resumed execution repeats the calls of its earlier attempts.
 type divergence struct {
 	unmatched map[int]string // targets of the recorded calls not made yet, by step number
-	byTarget  map[string]int // counts of those
+	byTarget  map[string]int // number of unmatched calls by target
 	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
 	// suspect reports that a new call was made while recorded ones were unmatched.
-	suspect bool
-	held    []*call
-	asking  int // calls that the leader has not answered
-	timer   *time.Timer
+	suspect  bool
+	held     []*call
+	inflight int // calls that the leader has not answered
+	timer    *time.Timer
 }
 
-// callHints are what Python says about a call of a durable run.
+// callHints holds the hints that Python sends with a call of a durable run.
 type callHints struct {
-	// Ahead are the targets of parallel maps. How far ahead these submit depends on timing.
+	// Ahead lists the targets of parallel maps. How far ahead they submit depends on timing.
 	Ahead []string `json:"ahead"`
 	// ContinuesMap reports that the call is for later items of such a map. A replay may get further
 	// with these than the earlier attempt did, so only calls of the same target can hold them back.
@@ -44,7 +45,7 @@ type callHints struct {
 	Blocks bool `json:"blocks"`
 }
 
-// call is a request with what to do once it is decided.
+// call is a request and the callback to run once it is decided.
 type call struct {
 	*scheduler.SubmitStep
 	callHints
@@ -72,7 +73,7 @@ func (d *divergence) expects(c *call) bool {
 	return n > 0
 }
 
-// match notes that a step has been called, if it is a recorded one.
+// match marks a step as called, if it is a recorded one.
 func (d *divergence) match(step int) {
 	if target, ok := d.unmatched[step]; ok {
 		delete(d.unmatched, step)
@@ -80,10 +81,11 @@ func (d *divergence) match(step int) {
 	}
 }
 
-// firstUnmatched returns the step of the oldest recorded call of some targets that was not made, or 0.
-func (d *divergence) firstUnmatched(of func(target string) bool) (first int) {
+// firstUnmatched returns the step of the oldest unmatched recorded call whose target satisfies the
+// filter, or 0.
+func (d *divergence) firstUnmatched(filter func(target string) bool) (first int) {
 	for step, target := range d.unmatched {
-		if (first == 0 || step < first) && of(target) {
+		if (first == 0 || step < first) && filter(target) {
 			first = step
 		}
 	}
@@ -94,17 +96,17 @@ func (d *divergence) firstUnmatched(of func(target string) bool) (first int) {
 func (e *execution) callLocked(c *call) {
 	h := e.history
 	if h == nil {
-		e.askLocked(c.SubmitStep, c.done)
+		e.sendRequestLocked(c.SubmitStep, c.done)
 		return
 	}
 	if c.Replay.OnlyRecorded = h.strict && h.expects(c); !c.ContinuesMap {
 		h.ahead = c.Ahead
 	}
-	h.asking++
-	e.askLocked(c.SubmitStep, func(p scheduler.Reply) {
+	h.inflight++
+	e.sendRequestLocked(c.SubmitStep, func(p scheduler.Reply) {
 		held := p.Err != nil && p.Err.Code == scheduler.CodeNewCall
 		e.a.mu.Lock()
-		h.asking--
+		h.inflight--
 		if held {
 			h.held = append(h.held, c)
 		} else if id, ok := state.ParseExecutionID(p.Answer.ExecutionID); ok {
@@ -125,7 +127,7 @@ func (e *execution) callLocked(c *call) {
 // others cannot be released.
 func (e *execution) releaseLocked() {
 	h := e.history
-	if len(h.held) == 0 || h.asking > 0 {
+	if len(h.held) == 0 || h.inflight > 0 {
 		return
 	}
 	if h.timer != nil {
@@ -140,7 +142,7 @@ func (e *execution) releaseLocked() {
 			e.callLocked(c)
 		}
 	}
-	if len(h.held) == 0 || h.asking > 0 {
+	if len(h.held) == 0 || h.inflight > 0 {
 		return
 	}
 	wait := holdTimeout
@@ -150,11 +152,12 @@ func (e *execution) releaseLocked() {
 	h.timer = time.AfterFunc(wait, func() { e.do(func() { e.failIfHeld() }) })
 }
 
-// failIfHeld fails the execution if it holds a call, and reports whether it did. Only effects calls it.
+// failIfHeld fails the execution if it holds a call, and reports whether it did. It is called only
+// from effects.
 func (e *execution) failIfHeld() bool {
 	e.a.mu.Lock()
 	h := e.history
-	if h == nil || len(h.held) == 0 || h.asking > 0 || e.ended {
+	if h == nil || len(h.held) == 0 || h.inflight > 0 || e.ended {
 		e.a.mu.Unlock()
 		return false
 	}
@@ -171,15 +174,16 @@ func (e *execution) failIfHeld() bool {
 	return true
 }
 
-// failStrict ends the execution with an error that its code cannot catch and that no retry follows.
+// failStrict ends the execution with an error that its code cannot catch and that is not retried.
 func (e *execution) failStrict(message string) {
 	e.report(state.Result{Type: state.ResultError,
 		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Where: e.where()}})
 	e.a.Runner.Kill(e.id)
 }
 
-// warnIfDiverged warns if a new call has taken the place of a recorded one. complete reports that
-// the function has returned, so that it can no longer make the recorded call. Only effects calls it.
+// warnIfDiverged warns if a new call has replaced a recorded one. complete reports that the
+// function has returned and so can no longer make the recorded call. It is called only from
+// effects.
 func (e *execution) warnIfDiverged(complete bool) {
 	e.a.mu.Lock()
 	step := 0
@@ -195,10 +199,10 @@ func (e *execution) warnIfDiverged(complete bool) {
 	}
 }
 
-// readCalls asks the leader for a recorded call. It returns nil if no answer comes.
+// readCalls fetches a recorded call from the leader. It returns nil if there is no answer.
 func (e *execution) readCalls(step int) *scheduler.Calls {
 	answer := make(chan *scheduler.Calls, 1)
-	e.ask(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { answer <- p.Answer.Calls })
+	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { answer <- p.Answer.Calls })
 	select {
 	case calls := <-answer:
 		return calls

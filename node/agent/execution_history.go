@@ -13,23 +13,24 @@ import (
 )
 
 const (
-	// maxHistory is how many observations a step keeps. All of them travel with each attempt.
+	// maxHistory is how many observations a step keeps. All of them are sent with each attempt.
 	maxHistory = 200_000
-	// maxBatch is how many observations one request carries, so that it fits an entry.
+	// maxBatch is how many observations one request carries, so that it fits in an entry.
 	maxBatch = 1000
 )
 
 // history is what an execution of a durable run replays and records. It is guarded by a.mu, except
 // that effects may read what only it writes: done, answers, callOf, current, former and strict.
 type history struct {
-	// done has the records of calls that came before a checkpoint, by call.
+	// done holds the records of calls that preceded a checkpoint, by call.
 	done map[string]state.Observation
-	// answers maps calls to the executions that have to answer them.
+	// answers maps calls to the executions that must answer them.
 	answers map[string]string
 	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution ids.
 	callOf  map[int64]string
 	callsOf map[string][]string
-	// current and former are the values of checkpoints, and the remembered ones. nil means not set.
+	// current and former hold the current and the remembered values of checkpoints. nil means not
+	// set.
 	current, former map[string]*state.Value
 	size            int   // observations of all attempts
 	batches         int64 // sent by this attempt
@@ -61,7 +62,7 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	return own
 }
 
-// track notes the values of checkpoints, and adds the writes that take some of them back.
+// track records the values of checkpoints, and appends the writes that revert some of them.
 func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.CheckpointUpdate) []scheduler.CheckpointWrite {
 	if h == nil {
 		return writes
@@ -78,7 +79,8 @@ func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.Check
 	return writes
 }
 
-// historyForPython returns the part of the history that the process replays, nil outside of a durable run.
+// historyForPython returns the part of the history that the process replays, nil outside of a
+// durable run.
 func (e *execution) historyForPython() *pyexec.History {
 	h := e.assign.History
 	switch {
@@ -106,9 +108,9 @@ func (e *execution) historyForPython() *pyexec.History {
 	return given
 }
 
-// identify raises the ordinal of a call or prompt past its equals in completed turns, and returns
-// its Call. If a checkpoint may or may not have completed that one, it warns, or fails a strict
-// execution. Only effects calls it.
+// identify advances the ordinal of a call or prompt past equal ones in completed turns, and returns
+// its Call. If it is ambiguous whether a checkpoint completed that call, it warns, or fails a
+// strict execution. It is called only from effects.
 func (e *execution) identify(request int64, what, key string, ordinal *int, turn pyexec.Turn) (call string) {
 	h := e.history
 	for ; ; *ordinal++ {
@@ -145,8 +147,8 @@ func (e *execution) warnAmbiguous(what string) {
 	}
 }
 
-// observedLocked reads what Python has observed, and names the calls that it is about. It adds a
-// warning to the update when the history is full.
+// observedLocked decodes Python's observations and identifies the calls that they refer to. It adds
+// a warning to the update when the history is full.
 func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []state.Observation, err error) {
 	h := e.history
 	if h == nil {
@@ -154,7 +156,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	if update.Strict != nil {
 		h.strict = *update.Strict
-		e.askLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
+		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
 	}
 	var given []state.Observation
 	if len(update.Observations) > 0 {
@@ -187,7 +189,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	if before > maxHistory {
 		h.size = before
-		// A sleep that gives up its process would never end without its record.
+		// A sleep that releases its process would never end without its record.
 		return slices.DeleteFunc(list, func(o state.Observation) bool { return o.Kind != state.ObservedSleep && o.Kind != state.ObservedSkip }), nil
 	}
 	if h.size > maxHistory {
@@ -197,7 +199,8 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	return list, nil
 }
 
-// batchesLocked splits observations into requests. They only count once the last one is committed.
+// batchesLocked splits observations into requests. They take effect only once the last one is
+// committed.
 func (h *history) batchesLocked(list []state.Observation) (batches []*scheduler.Observed) {
 	for part := range slices.Chunk(list, maxBatch) {
 		h.batches++
@@ -214,6 +217,6 @@ func (e *execution) warn(text string) {
 	text = e.mask.Load().Text(text)
 	e.Log(levelWarning, &text, nil)
 	if e.history != nil {
-		e.ask(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: text}}, nil)
+		e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: text}}, nil)
 	}
 }

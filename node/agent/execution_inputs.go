@@ -13,17 +13,17 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Input asks a person a question. The schema is checked here, once, because it never changes.
+// Input prompts a person for input. The schema is validated once, here, because it never changes.
 func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply, error)) {
 	e.do(func() {
 		fail := func(err error) { reply(pyexec.InputReply{}, err) }
-		if err := e.a.Values.hideQuestion(e.mask.Load(), &req); err != nil {
+		if err := e.a.Values.redactPrompt(e.mask.Load(), &req); err != nil {
 			fail(inputError(err.Error()))
 			return
 		}
 		err := checkInput(&req)
 		for errors.Is(err, schema.ErrBusy) && e.ctx.Err() == nil {
-			err = checkInput(&req) // which waits for its turn
+			err = checkInput(&req) // blocks until it is its turn
 		}
 		if err != nil {
 			fail(inputError(err.Error()))
@@ -32,7 +32,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.FormerKey, Template: req.Template, Schema: req.Schema,
 			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused, Alias: req.Alias}
 		if req.Unshared {
-			r.Ordinal = e.countAsk(&req)
+			r.Ordinal = e.countPrompt(&req)
 		}
 		for _, name := range slices.Sorted(maps.Keys(req.Placeholders)) {
 			v := req.Placeholders[name]
@@ -43,7 +43,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			}
 			r.Placeholders = append(r.Placeholders, state.Placeholder{Name: name, Value: value})
 		}
-		e.ask(r, func(p scheduler.Reply) {
+		e.sendRequest(r, func(p scheduler.Reply) {
 			if p.Err != nil {
 				fail(inputError(p.Err.Error()))
 				return
@@ -53,25 +53,27 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 	})
 }
 
-// countAsk returns the ordinal, from 1, of a question among those of the execution with its key.
-func (e *execution) countAsk(req *pyexec.InputRequest) int {
-	if e.asks == nil {
-		e.asks = map[string]int{}
+// countPrompt returns the 1-based ordinal of a prompt among the execution's prompts with the same
+// key.
+func (e *execution) countPrompt(req *pyexec.InputRequest) int {
+	if e.promptCounts == nil {
+		e.promptCounts = map[string]int{}
 	}
-	ordinal := e.asks[req.Key] + 1
+	ordinal := e.promptCounts[req.Key] + 1
 	if e.history != nil {
 		e.identify(req.Number, "A prompt", "ask "+req.Key, &ordinal, req.Turn)
 	}
-	e.asks[req.Key] = ordinal
+	e.promptCounts[req.Key] = ordinal
 	return ordinal
 }
 
-// inputError refuses a question in the words of Coflux 0.11.
+// inputError returns the error for a refused prompt, worded as in Coflux 0.11.
 func inputError(text string) error {
 	return &pyexec.RequestError{Code: "input_error", Message: "server error: " + text}
 }
 
-// checkInput returns an error if an answer could not be checked, or the initial value cannot be one.
+// checkInput returns an error if the schema cannot validate answers or the initial value is
+// invalid.
 func checkInput(req *pyexec.InputRequest) error {
 	if len(req.Initial) == 0 || string(req.Initial) == "null" {
 		req.Initial = nil
@@ -93,7 +95,8 @@ func checkInput(req *pyexec.InputRequest) error {
 	return nil
 }
 
-// responseToPython gives a response in the form that a waiting function receives: the answer is plain JSON.
+// responseToPython converts a response to the form that a waiting function receives. The answer is
+// plain JSON.
 func (v Values) responseToPython(ctx context.Context, winner int, r *state.Response) (*pyexec.Outcome, error) {
 	out := &pyexec.Outcome{Winner: winner}
 	switch r.Type {
@@ -113,10 +116,10 @@ func (v Values) responseToPython(ctx context.Context, winner int, r *state.Respo
 	return out, nil
 }
 
-// selectHandles gives the ids that a wait is for. Those of inputs have a slash, by which they are recognised.
+// selectHandles returns the IDs that a wait is for. Input IDs are recognized by their slash.
 func selectHandles(handles []pyexec.Handle) (ids []string, err error) {
 	for _, h := range handles {
-		if !fits(h) {
+		if !validHandle(h) {
 			return nil, unknownHandle(h.ID, h.Type == "input")
 		}
 		ids = append(ids, h.ID)
@@ -124,24 +127,24 @@ func selectHandles(handles []pyexec.Handle) (ids []string, err error) {
 	return ids, nil
 }
 
-// cancelHandles gives the ids of what is to be cancelled, without those that do not exist.
+// cancelHandles returns the IDs to cancel, omitting invalid handles.
 func cancelHandles(handles []pyexec.Handle) (ids []string) {
 	for _, h := range handles {
-		if fits(h) {
+		if validHandle(h) {
 			ids = append(ids, h.ID)
 		}
 	}
 	return ids
 }
 
-// fits tells whether the id of a handle is of its type.
-func fits(h pyexec.Handle) bool {
+// validHandle reports whether a handle's ID matches its type.
+func validHandle(h pyexec.Handle) bool {
 	_, input := state.ParseInputID(h.ID)
 	_, execution := state.ParseExecutionID(h.ID)
 	return h.Type == "input" && input || h.Type == "execution" && execution
 }
 
-// unknownHandle refuses a wait for an execution or input that does not exist.
+// unknownHandle returns the error for a wait on an execution or input that does not exist.
 func unknownHandle(id string, input bool) error {
 	message := fmt.Sprintf("not_found: execution %s does not exist", id)
 	if input {

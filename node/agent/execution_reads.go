@@ -17,32 +17,33 @@ type subscription struct {
 	to      pyexec.Streams
 	request pyexec.ReadRequest
 	part    part
-	leave   context.CancelFunc
+	cancel  context.CancelFunc
 
-	// next is the first item of the part that the execution has not finished, guarded by a.mu. acked says that it has changed.
+	// next is the first item of the part that the execution has not finished. It is guarded by
+	// a.mu, and acked signals that it has changed.
 	next  int64
 	acked chan struct{}
 }
 
-// part of a stream that is read.
+// part is the subset of a stream that a subscription reads.
 type part pyexec.Stride
 
-// from gives the first item of the part at or after the given one, false if there is none.
+// from returns the first item of the part at or after item, and false if there is none.
 func (p part) from(item int64) (int64, bool) {
 	item = max(item, p.Start)
-	if over := (item - p.Start) % p.Step; over > 0 {
-		if p.Step-over > math.MaxInt64-item {
-			return item, false // no stream is as long
+	if offset := (item - p.Start) % p.Step; offset > 0 {
+		if p.Step-offset > math.MaxInt64-item {
+			return item, false // no stream is that long
 		}
-		item += p.Step - over
+		item += p.Step - offset
 	}
 	return item, p.Stop == nil || item < *p.Stop
 }
 
-// maxSpan bounds how many items are asked for at once.
+// maxSpan is the maximum number of items requested at once.
 const maxSpan = 1 << 20
 
-// span is how many items of the stream contain the given number of items of the part.
+// span returns how many stream items cover the given number of items of the part.
 func (p part) span(items int64) int {
 	if items > maxSpan/p.Step {
 		return maxSpan
@@ -54,7 +55,7 @@ func (p part) span(items int64) int {
 func (e *execution) ReadStream(req pyexec.ReadRequest, to pyexec.Streams) {
 	e.do(func() {
 		ctx, leave := context.WithCancel(e.ctx)
-		r := &subscription{e: e, to: to, request: req, part: part(req.Stride), leave: leave, acked: make(chan struct{}, 1)}
+		r := &subscription{e: e, to: to, request: req, part: part(req.Stride), cancel: leave, acked: make(chan struct{}, 1)}
 		e.a.mu.Lock()
 		_, known := e.reads[req.Subscription]
 		if !known {
@@ -93,26 +94,27 @@ func (e *execution) LeaveStream(subscription int64) {
 	})
 }
 
-// doneLocked notes the last item that the function has finished. a.mu is held.
+// doneLocked records the last item that the function has finished. The caller must hold a.mu.
 func (r *subscription) doneLocked(item int64) {
 	r.next, _ = r.part.from(item + 1)
-	r.e.wantsLocked(r.request.Stream)
+	r.e.updateWantLocked(r.request.Stream)
 	select {
 	case r.acked <- struct{}{}:
 	default:
 	}
 }
 
-// leaveLocked ends the subscription. a.mu is held.
+// leaveLocked ends the subscription. The caller must hold a.mu.
 func (r *subscription) leaveLocked() {
-	r.leave()
+	r.cancel()
 	delete(r.e.reads, r.request.Subscription)
-	r.e.wantsLocked(r.request.Stream)
+	r.e.updateWantLocked(r.request.Stream)
 }
 
-// wantsLocked notes which item of a stream an execution wants next: the furthest one that one of its loops wants. Another loop may be waiting for that
-// one, as in zip(s, s.slice(1)), so the writer must not wait for the slowest loop. a.mu is held.
-func (e *execution) wantsLocked(stream string) {
+// updateWantLocked records the item of a stream that the execution needs next: the furthest that
+// any of its loops needs. Another loop may be waiting for that item, as in zip(s, s.slice(1)), so
+// the writer must not wait for the slowest loop. The caller must hold a.mu.
+func (e *execution) updateWantLocked(stream string) {
 	furthest := int64(-1)
 	for _, r := range e.reads {
 		if next, more := r.part.from(r.next); more && r.request.Stream == stream {
@@ -120,20 +122,20 @@ func (e *execution) wantsLocked(stream string) {
 		}
 	}
 	e.a.wants.Set(stream, e, furthest)
-	e.a.wantLocked(stream)
+	e.a.sendWantLocked(stream)
 }
 
-// follow sends the items until the end.
+// follow sends items to the process until the stream or the part ends.
 func (r *subscription) follow(ctx context.Context) {
-	defer r.leave()
+	defer r.cancel()
 	next, more := r.part.from(0)
 	for more {
-		room := r.room(ctx, next)
-		over := r.rest(next)
+		room := r.awaitCapacity(ctx, next)
+		endWait := r.yieldSlot(next)
 		found, ending, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.part.span(room))
-		over()
+		endWait()
 		if err != nil {
-			return // the function reads no more
+			return // the function has stopped reading
 		}
 		if ending != nil {
 			r.to.Closed(r.request.Subscription, ending.Reason, errorToPython(ending.Error))
@@ -141,7 +143,7 @@ func (r *subscription) follow(ctx context.Context) {
 		}
 		var items []pyexec.StreamItem
 		for first := next; more && next < first+int64(len(found)); next, more = r.part.from(next + 1) {
-			value, err := r.e.give(ctx, &found[next-first])
+			value, err := r.e.loadValue(ctx, &found[next-first])
 			if err != nil {
 				r.to.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 				return
@@ -156,8 +158,8 @@ func (r *subscription) follow(ctx context.Context) {
 	r.to.Closed(r.request.Subscription, scheduler.StreamComplete, nil)
 }
 
-// room waits until the process takes more items, and tells how many.
-func (r *subscription) room(ctx context.Context, next int64) int64 {
+// awaitCapacity waits until the process can accept more items, and returns how many.
+func (r *subscription) awaitCapacity(ctx context.Context, next int64) int64 {
 	for {
 		r.e.a.mu.Lock()
 		room := r.request.Prefetch - (next-r.next)/r.part.Step
@@ -168,31 +170,32 @@ func (r *subscription) room(ctx context.Context, next int64) int64 {
 		select {
 		case <-r.acked:
 		case <-ctx.Done():
-			return 1 // there will be none
+			return 1 // no item will be delivered
 		}
 	}
 }
 
-// restAfter is how long an execution waits for a stream before it gives its slot back. A writer that waits for its reader could otherwise hold the only
-// slot that the reader needs. The pause keeps a pair that exchanges single items from giving slots back a thousand times a second.
-const restAfter = 100 * time.Millisecond
+// releaseSlotAfter is how long an execution waits for a stream before it releases its slot.
+// Otherwise a writer that waits for its reader could hold the only slot that the reader needs. The
+// delay keeps a pair that exchanges single items from releasing slots a thousand times a second.
+const releaseSlotAfter = 100 * time.Millisecond
 
-// rest lets others use the slot of the execution while it waits for an item, until over is called.
-func (r *subscription) rest(next int64) (over func()) {
-	a, number := r.e.a, returnedNumber+1+r.request.Subscription // those of other waits are positive
+// yieldSlot lets others use the execution's slot while it waits for an item, until done is called.
+func (r *subscription) yieldSlot(next int64) (done func()) {
+	a, number := r.e.a, returnedNumber+1+r.request.Subscription // other waits have positive numbers
 	ended := false
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var timer *time.Timer
-	timer = time.AfterFunc(restAfter, func() {
+	timer = time.AfterFunc(releaseSlotAfter, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		switch {
 		case ended:
-		case r.next >= next: // it has finished all items that it has
+		case r.next >= next: // it has finished all the items it received
 			r.e.setIdleLocked(number, true)
 		default:
-			timer.Reset(restAfter)
+			timer.Reset(releaseSlotAfter)
 		}
 	})
 	return func() {
@@ -204,7 +207,8 @@ func (r *subscription) rest(next int64) (over func()) {
 	}
 }
 
-// setIdleLocked tells the leader that the execution waits for a stream, or no longer does. a.mu is held.
+// setIdleLocked notifies the leader that the execution has started or stopped waiting for a stream.
+// The caller must hold a.mu.
 func (e *execution) setIdleLocked(number int64, on bool) {
 	if on == e.idleWaits[number] || on && e.ended {
 		return
@@ -218,7 +222,7 @@ func (e *execution) setIdleLocked(number int64, on bool) {
 	}
 }
 
-// idleWaitLocked gives the wait of an execution that has nothing to do. a.mu is held.
+// idleWaitLocked returns the Select frame for an idle execution's wait. The caller must hold a.mu.
 func (e *execution) idleWaitLocked(number int64) *wire.Select {
 	q := &wire.Select{Execution: e.id, Number: number}
 	if r := e.reads[number-returnedNumber-1]; r != nil {
@@ -227,66 +231,68 @@ func (e *execution) idleWaitLocked(number int64) *wire.Select {
 	return q
 }
 
-// wantLocked tells the leader what the slowest reader of a stream wants, if that has changed. Without a leader, wantAgainLocked does it later.
-// a.mu is held.
-func (a *Agent) wantLocked(stream string) {
+// sendWantLocked sends the leader the item that a stream's slowest reader needs, if it has changed.
+// Without a leader, resendWantsLocked sends it later. The caller must hold a.mu.
+func (a *Agent) sendWantLocked(stream string) {
 	if a.conn == nil {
 		return
 	}
 	item := a.wants.Lowest(stream)
-	if told, ok := a.told[stream]; ok && told == item || !ok && item < 0 {
+	if sent, ok := a.sentWants[stream]; ok && sent == item || !ok && item < 0 {
 		return
 	}
-	if a.told[stream] = item; item < 0 {
-		delete(a.told, stream)
+	if a.sentWants[stream] = item; item < 0 {
+		delete(a.sentWants, stream)
 	}
 	a.sendLocked(&wire.Frame{Wanted: &wire.Wanted{Stream: stream, Item: item}})
 }
 
-// wantAgainLocked tells the leader which wants have changed since hello was composed. a.mu is held.
-func (a *Agent) wantAgainLocked() {
-	for _, streams := range []map[string]int64{maps.Clone(a.told), a.wants.All()} {
+// resendWantsLocked sends the leader the wanted items that have changed since hello was built. The
+// caller must hold a.mu.
+func (a *Agent) resendWantsLocked() {
+	for _, streams := range []map[string]int64{maps.Clone(a.sentWants), a.wants.All()} {
 		for stream := range streams {
-			a.wantLocked(stream)
+			a.sendWantLocked(stream)
 		}
 	}
 }
 
-// endReadsLocked ends all subscriptions of an execution. a.mu is held.
+// endReadsLocked ends all subscriptions of an execution. The caller must hold a.mu.
 func (e *execution) endReadsLocked() {
 	for _, r := range e.reads {
 		r.leaveLocked()
 	}
 }
 
-// ItemPatience is how long an execution waits at least for an item before it is suspended. Waiting for an item that is on its way costs less than a
-// suspension. A worker far from its node would be suspended again and again if it did not wait for an answer.
-const ItemPatience = time.Second
+// MinItemWait is the minimum time that an execution waits for an item before it is suspended.
+// Waiting for an item in flight costs less than a suspension, and a worker far from its node would
+// be suspended repeatedly if it did not wait for an answer.
+const MinItemWait = time.Second
 
-// selectItem tells whether a stream has an item, or nothing follows.
+// selectItem waits until a stream has the requested item or has ended.
 func (e *execution) selectItem(req pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
-	h, limit := req.Handles[0], ItemPatience
+	h, limit := req.Handles[0], MinItemWait
 	if req.Timeout != nil {
 		limit = max(limit, req.Timeout.Duration())
 	}
 	e.a.mu.Lock()
-	over := false // for a reader of a part, which is about to get the end
+	pastEnd := false // set for a reader of a part that is about to end
 	for _, r := range e.reads {
 		_, more := r.part.from(h.Item)
-		over = over || r.request.Stream == h.ID && !more
+		pastEnd = pastEnd || r.request.Stream == h.ID && !more
 	}
 	e.a.mu.Unlock()
-	there := &pyexec.Outcome{Status: pyexec.StatusOK}
-	if over {
-		reply(there, nil)
+	ready := &pyexec.Outcome{Status: pyexec.StatusOK}
+	if pastEnd {
+		reply(ready, nil)
 		return
 	}
 	go func() {
 		ctx, stop := context.WithTimeout(e.ctx, limit)
 		defer stop()
 		if _, _, err := e.a.Streams.Next(ctx, e.assign.Workspace, h.ID, h.Item, 1); err != nil {
-			there = nil
+			ready = nil
 		}
-		reply(there, nil)
+		reply(ready, nil)
 	}()
 }

@@ -8,22 +8,23 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// selecting is one wait of an execution.
-type selecting struct {
+// pendingSelect is one wait of an execution.
+type pendingSelect struct {
 	e       *execution
 	request pyexec.SelectRequest
 	handles []string
-	// looking: the leader has not answered yet which handles are final. Until then, only the first handle can win.
-	looking bool
-	// suspending: its time is over, and the execution is being suspended.
+	// polling reports that the leader has not yet answered which handles are final. Until then,
+	// only the first handle can win.
+	polling bool
+	// suspending reports that the wait has timed out and the execution is being suspended.
 	suspending bool
 	found      map[int]*wire.Outcome // by index of the handle
 	timer      *time.Timer
 	reply      func(*pyexec.Outcome, error) // nil once answered
 }
 
-// Select waits for the first of some executions and inputs to be final. The lowest index wins among those that are.
-// Without handles it sleeps: it waits for its timeout, and uses no slot meanwhile.
+// Select waits for the first of several executions and inputs to become final. Among final handles,
+// the lowest index wins. Without handles, it sleeps until its timeout and uses no slot.
 func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
 	e.do(func() {
 		if len(req.Handles) == 1 && req.Handles[0].Type == state.KindStream {
@@ -38,13 +39,13 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 			reply(nil, err)
 			return
 		}
-		q := &selecting{e: e, request: req, handles: handles, reply: reply, looking: true, found: map[int]*wire.Outcome{}}
+		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, found: map[int]*wire.Outcome{}}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		if e.ended || q.resolveLocked() {
 			return
 		}
-		q.looking = q.looks()
+		q.polling = q.needsPoll()
 		e.selects[req.Number] = q
 		for _, h := range handles {
 			if e.a.waiting[h] == nil {
@@ -57,21 +58,23 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 	})
 }
 
-// atOnce tells whether the wait ends if nothing is final already.
-func (q *selecting) atOnce() bool { return q.request.Timeout != nil && *q.request.Timeout <= 0 }
-
-// looks tells whether the agent first asks the leader which handles are final.
-func (q *selecting) looks() bool { return q.atOnce() || len(q.handles) > 1 }
-
-func (q *selecting) sendLocked() {
-	q.e.a.sendLocked(&wire.Frame{Select: &wire.Select{Execution: q.e.id, Number: q.request.Number, Handles: q.handles, Poll: q.looking}})
+// nonBlocking reports whether the wait ends immediately if no handle is final.
+func (q *pendingSelect) nonBlocking() bool {
+	return q.request.Timeout != nil && *q.request.Timeout <= 0
 }
 
-// selectAgainLocked tells a new leader what the execution waits for. a.mu is held.
-func (e *execution) selectAgainLocked() {
+// needsPoll reports whether the agent must first query the leader for the handles that are final.
+func (q *pendingSelect) needsPoll() bool { return q.nonBlocking() || len(q.handles) > 1 }
+
+func (q *pendingSelect) sendLocked() {
+	q.e.a.sendLocked(&wire.Frame{Select: &wire.Select{Execution: q.e.id, Number: q.request.Number, Handles: q.handles, Poll: q.polling}})
+}
+
+// resendSelectsLocked sends the execution's waits to a new leader. The caller must hold a.mu.
+func (e *execution) resendSelectsLocked() {
 	for _, q := range e.selects {
 		if !q.suspending {
-			q.looking = q.looks()
+			q.polling = q.needsPoll()
 			q.sendLocked()
 		}
 	}
@@ -80,11 +83,11 @@ func (e *execution) selectAgainLocked() {
 	}
 }
 
-// blockedLocked tells whether the execution only waits. a.mu is held.
+// blockedLocked reports whether the execution is only waiting. The caller must hold a.mu.
 func (e *execution) blockedLocked() bool { return len(e.selects)+len(e.idleWaits) > 0 }
 
-// resolveLocked answers the wait if it is known which of the handles wins. a.mu is held.
-func (q *selecting) resolveLocked() bool {
+// resolveLocked answers the wait if the winning handle is known. The caller must hold a.mu.
+func (q *pendingSelect) resolveLocked() bool {
 	if q.suspending {
 		return false
 	}
@@ -97,7 +100,7 @@ func (q *selecting) resolveLocked() bool {
 	}
 	winner := -1
 	for i, o := range q.found {
-		if o.Unknown && !q.looking { // the whole wait is wrong
+		if o.Unknown && !q.polling { // the whole wait is invalid
 			winner = i
 			break
 		}
@@ -105,7 +108,7 @@ func (q *selecting) resolveLocked() bool {
 			winner = i
 		}
 	}
-	if winner < 0 || q.looking && winner > 0 {
+	if winner < 0 || q.polling && winner > 0 {
 		return false
 	}
 	o, reply := q.found[winner], q.reply
@@ -115,7 +118,7 @@ func (q *selecting) resolveLocked() bool {
 }
 
 // deliver sends the outcome to the process. It may have to fetch values first.
-func (q *selecting) deliver(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
+func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
 	if q.request.CancelRemaining && len(q.handles) > 1 && !o.Unknown {
 		var rest []string
 		for i, h := range q.handles {
@@ -129,7 +132,7 @@ func (q *selecting) deliver(winner int, o *wire.Outcome, reply func(*pyexec.Outc
 	q.answer(winner, o, reply)
 }
 
-func (q *selecting) answer(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
+func (q *pendingSelect) answer(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
 	if o.Unknown {
 		_, input := state.ParseInputID(o.Execution)
 		reply(nil, unknownHandle(o.Execution, input))
@@ -146,12 +149,12 @@ func (q *selecting) answer(winner int, o *wire.Outcome, reply func(*pyexec.Outco
 		reply(nil, &pyexec.RequestError{Code: "select_error", Message: err.Error()})
 		return
 	}
-	q.e.a.Trace.At(o.Execution, "outcome_delivered")
+	q.e.a.Trace.Record(o.Execution, "outcome_delivered")
 	reply(out, nil)
 }
 
-// withdrawLocked ends a wait. a.mu is held.
-func (e *execution) withdrawLocked(q *selecting) {
+// withdrawLocked ends a wait. The caller must hold a.mu.
+func (e *execution) withdrawLocked(q *pendingSelect) {
 	delete(e.selects, q.request.Number)
 	q.reply = nil
 	if q.timer != nil {
@@ -173,15 +176,15 @@ func (e *execution) withdrawLocked(q *selecting) {
 	}
 }
 
-// expire ends a wait whose time is over, without a winner, or with the suspension of the execution.
-func (q *selecting) expire() {
+// expire ends a wait that has timed out, either without a winner or by suspending the execution.
+func (q *pendingSelect) expire() {
 	a := q.e.a
 	a.mu.Lock()
 	reply := q.reply
 	switch {
 	case reply == nil:
 	case q.request.Suspend:
-		reply = nil // when it is decided
+		reply = nil // answered once the suspension is decided
 		q.suspendLocked()
 	default:
 		q.e.withdrawLocked(q)
@@ -193,7 +196,8 @@ func (q *selecting) expire() {
 	}
 }
 
-// outcome stores the final result of an execution or input. It ends the waits for it, and answers later ones.
+// outcome caches the final result of an execution or input. It resolves current waits for it and
+// answers later ones.
 func (a *Agent) outcome(o *wire.Outcome) {
 	id, ok := state.ParseExecutionID(o.Execution)
 	a.mu.Lock()
@@ -203,7 +207,7 @@ func (a *Agent) outcome(o *wire.Outcome) {
 			c.outcomes[o.Execution] = o
 		}
 		for _, q := range e.selects {
-			q.learnLocked(o)
+			q.recordOutcomeLocked(o)
 		}
 	}
 	if c := a.runs[id.Run]; ok && c != nil && !o.Unknown {
@@ -217,11 +221,13 @@ func (a *Agent) outcome(o *wire.Outcome) {
 	}
 }
 
-// maxOutcomes bounds the outcomes of a run that are kept in memory. The agent asks the leader again for those that it has dropped.
+// maxOutcomes is the maximum number of outcomes cached per run. The agent requests evicted ones
+// from the leader again.
 const maxOutcomes = 10_000
 
-// learnLocked notes the outcome if it is that of a handle. a.mu is held.
-func (q *selecting) learnLocked(o *wire.Outcome) {
+// recordOutcomeLocked records the outcome if it belongs to one of the handles. The caller must hold
+// a.mu.
+func (q *pendingSelect) recordOutcomeLocked(o *wire.Outcome) {
 	for i, h := range q.handles {
 		if h == o.Execution {
 			q.found[i] = o
@@ -230,17 +236,17 @@ func (q *selecting) learnLocked(o *wire.Outcome) {
 	q.resolveLocked()
 }
 
-// nothing is called when the leader has sent all outcomes that were final. A poll then ends, a wait that suspends does so, and any other one begins to
-// wait.
-func (a *Agent) nothing(n *wire.Nothing) {
+// handleNothing is called when the leader has sent all outcomes that were final. A poll then ends,
+// a wait that suspends does so, and any other wait starts blocking.
+func (a *Agent) handleNothing(n *wire.Nothing) {
 	a.mu.Lock()
 	var reply func(*pyexec.Outcome, error)
 	if e := a.executions[n.Execution]; e != nil {
-		if q := e.selects[n.Number]; q != nil && q.looking {
-			q.looking = false
+		if q := e.selects[n.Number]; q != nil && q.polling {
+			q.polling = false
 			switch {
 			case q.resolveLocked():
-			case !q.atOnce():
+			case !q.nonBlocking():
 				q.sendLocked()
 			case q.request.Suspend:
 				q.suspendLocked()

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Suspend ends the execution without an outcome, and another attempt follows it. Earlier requests of the execution are decided first.
+// Suspend ends the execution without an outcome, to be followed by another attempt. The execution's
+// earlier requests are decided first.
 func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 	e.do(func() {
 		if e.failIfHeld() {
@@ -18,7 +19,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 		e.warnIfDiverged(false)
 		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replays}
 		if r.Delay > 0 {
-			r.ExecuteAfter = 0 // it was counted by another clock
+			r.ExecuteAfter = 0 // it was computed with another clock
 		}
 		if w := req.Stream; w != nil {
 			r.Stream, r.Item = w.ID, w.Item
@@ -35,12 +36,13 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 	})
 }
 
-// suspendLocked asks for the suspension. answer gets the reason if it is refused, or nil right before the process is killed. mu is held.
+// suspendLocked requests the suspension. answer is called with the reason if it is refused, or with
+// nil right before the process is killed. The caller must hold mu.
 func (e *execution) suspendLocked(r *scheduler.Suspend, answer func(refusal *scheduler.Error)) {
 	e.suspending = true
-	e.writeLocked()
+	e.flushStreamsLocked()
 	e.saveLocked()
-	e.askLocked(r, func(p scheduler.Reply) {
+	e.sendRequestLocked(r, func(p scheduler.Reply) {
 		if p.Err != nil {
 			e.a.mu.Lock()
 			e.suspending = false
@@ -53,9 +55,10 @@ func (e *execution) suspendLocked(r *scheduler.Suspend, answer func(refusal *sch
 	})
 }
 
-// suspendLocked ends a wait whose time is over by suspending the execution until one of the handles is final. If one becomes final meanwhile, the next
-// attempt gets it. mu is held.
-func (q *selecting) suspendLocked() {
+// suspendLocked ends a wait that has timed out by suspending the execution until one of the handles
+// is final. If one becomes final in the meantime, the next attempt receives it. The caller must
+// hold mu.
+func (q *pendingSelect) suspendLocked() {
 	q.suspending = true
 	r := &scheduler.Suspend{Execution: q.e.id}
 	for _, h := range q.handles {
@@ -67,7 +70,7 @@ func (q *selecting) suspendLocked() {
 	}
 	q.e.suspendLocked(r, func(refusal *scheduler.Error) {
 		if refusal == nil {
-			return // giveUpLocked answers it with all others
+			return // giveUpLocked answers it along with all other waits
 		}
 		a := q.e.a
 		a.mu.Lock()
@@ -83,8 +86,8 @@ func (q *selecting) suspendLocked() {
 	})
 }
 
-// giveUpLocked ends all waits of a suspended execution without a winner. The replies have to be called without mu, which is
-// held.
+// giveUpLocked ends all waits of a suspended execution without a winner. The caller must hold mu,
+// and must release it before calling the replies.
 func (e *execution) giveUpLocked() (replies []func(*pyexec.Outcome, error)) {
 	if !e.suspending {
 		return nil
@@ -96,8 +99,8 @@ func (e *execution) giveUpLocked() (replies []func(*pyexec.Outcome, error)) {
 	return replies
 }
 
-// startTimer ends a wait when its time is over. The time goes on while there is no leader.
-func (q *selecting) startTimer() {
+// startTimer starts the wait's timeout, which keeps running while there is no leader.
+func (q *pendingSelect) startTimer() {
 	if t := q.request.Timeout; t != nil && *t > 0 {
 		q.timer = time.AfterFunc(t.Duration(), q.expire)
 	}

@@ -5,9 +5,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Used takes what the execution has used so far. It goes to the leader with the result.
+// Used records the execution's resource usage so far. It is sent to the leader with the result.
 func (e *execution) Used(u pyexec.Usage) {
-	used := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, Starved: u.Starved}
+	used := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, OOMKilled: u.OOMKilled}
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if u.Memory >= state.NotableMemory {
@@ -18,13 +18,15 @@ func (e *execution) Used(u pyexec.Usage) {
 	e.used = used
 }
 
-// lateCPU is how much processor time after the result is worth another request, in microseconds. The end of a process always takes some.
+// lateCPU is the CPU time, in microseconds, after the result that justifies another request.
+// Process exit always takes some.
 const lateCPU = 250_000
 
-// untoldLocked is what the execution has used, if the leader knows nothing or much less of that: it was cancelled or suspended, or has gone on after its
-// result, as the writer of a stream does. mu is held.
-func (e *execution) untoldLocked() *state.Usage {
-	if e.used == nil || e.told != nil && e.used.CPU < e.told.CPU+lateCPU && e.used.Memory < e.told.Memory+state.NotableMemory {
+// unreportedUsageLocked returns the execution's usage if the leader has received none or much less
+// of it. That happens when the execution was cancelled or suspended, or kept running after its
+// result, as a stream's writer does. The caller must hold mu.
+func (e *execution) unreportedUsageLocked() *state.Usage {
+	if e.used == nil || e.reportedUsage != nil && e.used.CPU < e.reportedUsage.CPU+lateCPU && e.used.Memory < e.reportedUsage.Memory+state.NotableMemory {
 		return nil
 	}
 	late := *e.used

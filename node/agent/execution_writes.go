@@ -13,47 +13,51 @@ import (
 )
 
 const (
-	// maxUnwritten is how many bytes of items are collected for one request, which has to fit an entry.
+	// maxUnwritten is how many bytes of items are buffered for one request, which must fit in an
+	// entry.
 	maxUnwritten = 64 << 10
-	// maxBacklog is how many bytes of items of an execution may wait for the leader. Above that, its pipe is not read.
+	// maxBacklog is how many bytes of an execution's items may wait for the leader. Above that, its
+	// pipe is not read.
 	maxBacklog = 8 << 20
 )
 
-// writing is a stream that an execution writes. All of it is guarded by a.mu.
-type writing struct {
+// streamWriter is a stream that an execution writes. All fields are guarded by a.mu.
+type streamWriter struct {
 	e     *execution
 	to    pyexec.Streams
 	id    string
 	index int
-	// next is the number of the first of items, which were not sent yet; bytes is their part of the backlog.
-	next   int64
-	items  []state.Value
-	bytes  int
-	ending *state.Ending // to be sent after them
-	asked  int           // requests without an answer
-	over   bool          // the ending was sent, or the leader takes nothing more
-	credit wire.Credit
-	// unread is the time since which the stream has had no reader, by the agent's clock; 0 = it has one.
-	unread time.Duration
-	timer  *time.Timer // of the time for which there may be no new item; nil = for ever
-	limit  time.Duration
+	// items have not been sent yet. next is the number of the first one, and bytes is their share
+	// of the backlog.
+	next     int64
+	items    []state.Value
+	bytes    int
+	ending   *state.Ending // to be sent after the items
+	inflight int           // unanswered requests
+	closed   bool          // the ending was sent, or the leader accepts no more items
+	credit   wire.Credit
+	// unreadSince is when the stream last lost its readers, on the agent's clock, or 0 if it has
+	// one.
+	unreadSince time.Duration
+	timer       *time.Timer // timeout for the next item; nil if there is none
+	timeout     time.Duration
 }
 
-// OpenStream begins a stream, whose items the function hands over while it runs.
+// OpenStream opens a stream, to which the function writes items while it runs.
 func (e *execution) OpenStream(req pyexec.StreamRequest, to pyexec.Streams, reply func(pyexec.StreamReply, error)) {
 	e.do(func() {
-		e.ask(&scheduler.OpenStream{Execution: e.id, Position: req.Position}, func(p scheduler.Reply) {
+		e.sendRequest(&scheduler.OpenStream{Execution: e.id, Position: req.Position}, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(pyexec.StreamReply{}, &pyexec.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return
 			}
 			id, _ := state.ParseStreamID(p.Answer.Stream)
-			w := &writing{e: e, to: to, id: p.Answer.Stream, index: id.Index, next: p.Answer.Length, over: p.Answer.Ended,
+			w := &streamWriter{e: e, to: to, id: p.Answer.Stream, index: id.Index, next: p.Answer.Length, closed: p.Answer.Ended,
 				credit: wire.Credit{Buffer: req.Buffer, Granted: p.Answer.Length}}
 			e.a.mu.Lock()
 			e.writes = append(e.writes, w)
-			if w.limit = req.Timeout.Duration(); w.limit > 0 {
-				w.timer = time.AfterFunc(w.limit, func() { w.end(scheduler.StreamTimeout) })
+			if w.timeout = req.Timeout.Duration(); w.timeout > 0 {
+				w.timer = time.AfterFunc(w.timeout, func() { w.end(scheduler.StreamTimeout) })
 			}
 			e.a.mu.Unlock()
 			head := p.Answer.Length - 1 // items may follow as soon as the process has the answer
@@ -69,16 +73,17 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, to pyexec.Streams, repl
 	})
 }
 
-// wanted allows the function to make more items, as its slowest reader wants this one next.
-func (w *writing) wanted(item int64) {
+// wanted grants the function credit for more items, given the item that its slowest reader needs
+// next.
+func (w *streamWriter) wanted(item int64) {
 	w.e.a.mu.Lock()
 	if item >= 0 {
-		w.unread = 0
-	} else if w.unread == 0 {
-		w.unread = w.e.a.Clock()
+		w.unreadSince = 0
+	} else if w.unreadSince == 0 {
+		w.unreadSince = w.e.a.Clock()
 	}
 	more := int64(0)
-	if !w.over {
+	if !w.closed {
 		more = w.credit.Grant(item)
 	}
 	w.e.releaseSlotLocked()
@@ -88,27 +93,28 @@ func (w *writing) wanted(item int64) {
 	}
 }
 
-// writingOf is the stream with an index, nil if the execution does not write it. a.mu is held.
-func (e *execution) writingOf(index int) *writing {
-	if i := slices.IndexFunc(e.writes, func(w *writing) bool { return w.index == index }); i >= 0 {
+// writerAt returns the writer of the stream with the given index, or nil if the execution does not
+// write it. The caller must hold a.mu.
+func (e *execution) writerAt(index int) *streamWriter {
+	if i := slices.IndexFunc(e.writes, func(w *streamWriter) bool { return w.index == index }); i >= 0 {
 		return e.writes[i]
 	}
 	return nil
 }
 
-// StreamItem adds an item to a stream. It blocks while too much waits for the leader.
+// StreamItem appends an item to a stream. It blocks while the backlog is full.
 func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
-	size := min(e.weigh(&item.Value), maxBacklog)
+	size := min(e.estimateSize(&item.Value), maxBacklog)
 	if e.backlog.Acquire(e.ctx, int64(size)) != nil {
 		done()
-		return // the process is gone
+		return // the process has exited
 	}
 	e.do(func() {
 		defer done()
-		value, err := e.keep(e.ctx, &item.Value)
+		value, err := e.storeValue(e.ctx, &item.Value)
 		e.a.mu.Lock()
-		w := e.writingOf(index)
-		late := w == nil || w.over || w.ending != nil
+		w := e.writerAt(index)
+		late := w == nil || w.closed || w.ending != nil
 		switch {
 		case late:
 		case err != nil:
@@ -117,9 +123,9 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		default:
 			w.items = append(w.items, value)
 			if w.timer != nil {
-				w.timer.Reset(w.limit)
+				w.timer.Reset(w.timeout)
 			}
-			if w.bytes += size; w.asked == 0 || w.bytes > maxUnwritten {
+			if w.bytes += size; w.inflight == 0 || w.bytes > maxUnwritten {
 				w.sendLocked()
 			}
 		}
@@ -134,8 +140,8 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 	})
 }
 
-// weigh gives the bytes that a value takes in an entry, or more.
-func (e *execution) weigh(v *pyexec.Value) int {
+// estimateSize returns an upper bound on the bytes that a value takes in an entry.
+func (e *execution) estimateSize(v *pyexec.Value) int {
 	n := 64 + len(v.Value) + len(v.Exact)
 	if v.Type == "file" {
 		n += e.a.Values.limit()
@@ -146,27 +152,27 @@ func (e *execution) weigh(v *pyexec.Value) int {
 	return n
 }
 
-// CloseStream says that nothing follows.
+// CloseStream marks the end of a stream.
 func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 	e.do(func() {
 		ending := &state.Ending{Reason: scheduler.StreamComplete}
 		if failure != nil {
-			ending.Reason, ending.Error = scheduler.StreamErrored, resultToState(pyexec.Result{Error: hideError(e.mask.Load(), failure)}).Error
+			ending.Reason, ending.Error = scheduler.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
 			ending.Error.Where = e.where()
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		if w := e.writingOf(index); w != nil && !w.over && w.ending == nil {
+		if w := e.writerAt(index); w != nil && !w.closed && w.ending == nil {
 			w.ending = ending
 			w.sendLocked()
 		}
 	})
 }
 
-// end ends a stream before its generator does.
-func (w *writing) end(reason string) {
+// end ends a stream before its generator has finished.
+func (w *streamWriter) end(reason string) {
 	w.e.a.mu.Lock()
-	late := w.over || w.ending != nil
+	late := w.closed || w.ending != nil
 	if !late {
 		w.ending = &state.Ending{Reason: reason}
 		w.sendLocked()
@@ -177,28 +183,28 @@ func (w *writing) end(reason string) {
 	}
 }
 
-// sendLocked sends the collected items. While a request is on its way, later items are collected for the next one. So a fast stream costs one entry for
-// many items. a.mu is held.
-func (w *writing) sendLocked() {
-	if w.over || len(w.items) == 0 && w.ending == nil {
+// sendLocked sends the buffered items. While a request is in flight, later items are buffered for
+// the next one, so a fast stream needs one entry for many items. The caller must hold a.mu.
+func (w *streamWriter) sendLocked() {
+	if w.closed || len(w.items) == 0 && w.ending == nil {
 		return
 	}
 	e, size := w.e, int64(w.bytes)
 	r := &scheduler.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending}
 	w.next += int64(len(w.items))
-	w.items, w.bytes, w.over = nil, 0, w.ending != nil
-	if w.over && w.timer != nil {
+	w.items, w.bytes, w.closed = nil, 0, w.ending != nil
+	if w.closed && w.timer != nil {
 		w.timer.Stop()
 	}
-	w.asked++
-	e.askLocked(r, func(p scheduler.Reply) {
+	w.inflight++
+	e.sendRequestLocked(r, func(p scheduler.Reply) {
 		e.backlog.Release(size)
 		e.a.mu.Lock()
-		w.asked--
-		refused := p.Err != nil && !w.over
+		w.inflight--
+		refused := p.Err != nil && !w.closed
 		if p.Err != nil {
 			w.refusedLocked(p.Err)
-		} else if w.asked == 0 {
+		} else if w.inflight == 0 {
 			w.sendLocked()
 		}
 		e.a.mu.Unlock()
@@ -208,24 +214,27 @@ func (w *writing) sendLocked() {
 	})
 }
 
-// refusedLocked ends a stream whose items the leader refuses, so that its readers need not wait for the end of the process. a.mu is held.
-func (w *writing) refusedLocked(why *scheduler.Error) {
+// refusedLocked ends a stream whose items the leader refused, so that its readers need not wait for
+// the process to exit. The caller must hold a.mu.
+func (w *streamWriter) refusedLocked(why *scheduler.Error) {
 	w.e.backlog.Release(int64(w.bytes))
-	w.items, w.bytes, w.over = nil, 0, true
+	w.items, w.bytes, w.closed = nil, 0, true
 	if why.Code != scheduler.CodeFenced && why.Code != scheduler.CodeCancelled {
-		w.e.askLocked(&scheduler.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.Ending{Reason: scheduler.StreamErrored,
+		w.e.sendRequestLocked(&scheduler.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.Ending{Reason: scheduler.StreamErrored,
 			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + why.Message}}}, nil)
 	}
 }
 
-// writeLocked sends the collected items of all streams. Later requests of the process are decided after them. a.mu is held.
-func (e *execution) writeLocked() {
+// flushStreamsLocked sends the buffered items of all streams. The process's later requests are
+// decided after them. The caller must hold a.mu.
+func (e *execution) flushStreamsLocked() {
 	for _, w := range e.writes {
 		w.sendLocked()
 	}
 }
 
-// abandonLocked ends the streams that are still open when the process is gone. lost says what has happened to its node, "" for nothing. a.mu is held.
+// abandonLocked ends the streams that are still open when the process has exited. lost describes
+// what happened to its node, or is "". The caller must hold a.mu.
 func (e *execution) abandonLocked(reason, lost string) {
 	for _, w := range e.writes {
 		if w.ending == nil {
@@ -238,10 +247,12 @@ func (e *execution) abandonLocked(reason, lost string) {
 	}
 }
 
-// returnedNumber is the number of the wait of an execution that has returned and still writes streams. The waits of its reads have the next numbers.
+// returnedNumber is the wait number of an execution that has returned and is still writing streams.
+// The waits of its reads use the following numbers.
 const returnedNumber = math.MinInt64
 
-// releaseSlotLocked gives the slot back when the function has returned and all its streams wait for their readers. a.mu is held.
+// releaseSlotLocked releases the slot when the function has returned and all its streams are
+// waiting for their readers. The caller must hold a.mu.
 func (e *execution) releaseSlotLocked() {
 	if !e.waitsForReadersLocked() {
 		e.setIdleLocked(returnedNumber, false)
@@ -251,7 +262,7 @@ func (e *execution) releaseSlotLocked() {
 		return
 	}
 	e.releasing = true
-	time.AfterFunc(restAfter, func() {
+	time.AfterFunc(releaseSlotAfter, func() {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.releasing = false
@@ -261,32 +272,34 @@ func (e *execution) releaseSlotLocked() {
 	})
 }
 
-// unreadFor is for how long a node that stops waits for the first reader of a stream, or the next one.
-const unreadFor = 30 * time.Second
+// readerTimeout is how long a stopping node waits for a stream's first or next reader.
+const readerTimeout = 30 * time.Second
 
-// unreadLocked tells whether the function has returned, and its streams have no readers. a.mu is held.
+// unreadLocked reports whether the function has returned and its streams have no readers. The
+// caller must hold a.mu.
 func (e *execution) unreadLocked() bool {
 	now := e.a.Clock()
-	return e.waitsForReadersLocked() && !slices.ContainsFunc(e.writes, func(w *writing) bool {
-		return !w.over && (w.unread == 0 || now-w.unread < unreadFor)
+	return e.waitsForReadersLocked() && !slices.ContainsFunc(e.writes, func(w *streamWriter) bool {
+		return !w.closed && (w.unreadSince == 0 || now-w.unreadSince < readerTimeout)
 	})
 }
 
-// boundLocked applies the timeout of an execution that has returned to the streams that it still writes. a.mu is held.
-func (e *execution) boundLocked() {
+// applyTimeoutLocked applies the timeout of an execution that has returned to the streams that it
+// is still writing. The caller must hold a.mu.
+func (e *execution) applyTimeoutLocked() {
 	if e.assign.TimeoutMS == 0 {
 		return
 	}
 	left := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.accepted)
 	for _, w := range e.writes {
-		time.AfterFunc(max(left, 0), func() { w.end(scheduler.StreamTimeout) }) // does nothing to those that have ended by then
+		time.AfterFunc(max(left, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
 	}
 }
 
 func (e *execution) waitsForReadersLocked() bool {
 	open := false
 	for _, w := range e.writes {
-		if w.over || w.ending != nil {
+		if w.closed || w.ending != nil {
 			continue
 		}
 		if open = true; w.credit.Buffer == nil || w.credit.Granted > w.next+int64(len(w.items)) {
@@ -296,13 +309,13 @@ func (e *execution) waitsForReadersLocked() bool {
 	return open && e.reported
 }
 
-// wanted handles a frame that says which item the slowest reader of a stream wants next.
+// wanted handles a frame with the item that a stream's slowest reader needs next.
 func (a *Agent) wanted(f *wire.Wanted) {
 	id, _ := state.ParseStreamID(f.Stream)
-	var writers []*writing
+	var writers []*streamWriter
 	a.mu.Lock()
 	for _, e := range a.executions {
-		if w := e.writingOf(id.Index); w != nil && w.id == f.Stream {
+		if w := e.writerAt(id.Index); w != nil && w.id == f.Stream {
 			writers = append(writers, w)
 		}
 	}
@@ -311,7 +324,7 @@ func (a *Agent) wanted(f *wire.Wanted) {
 		switch {
 		case !f.Over:
 			w.wanted(f.Item)
-		case w.credit.Buffer != nil: // others do not depend on readers
+		case w.credit.Buffer != nil: // other streams do not depend on readers
 			w.end(scheduler.StreamCancelled)
 		}
 	}

@@ -14,8 +14,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// hide gives a value as people may see it. found tells whether it had a secret.
-func (f Values) hide(m *mask.Masker, v pyexec.Value) (shown pyexec.Value, found bool, err error) {
+// redact returns a value with its secrets masked, for display. found reports whether it contained a
+// secret.
+func (f Values) redact(m *mask.Masker, v pyexec.Value) (shown pyexec.Value, found bool, err error) {
 	if m == nil {
 		return v, false, nil
 	}
@@ -24,7 +25,7 @@ func (f Values) hide(m *mask.Masker, v pyexec.Value) (shown pyexec.Value, found 
 		return v, false, err
 	}
 	hidden := m.JSON(text)
-	exact := findsIn(m, v.Exact)
+	exact := pickleHasSecret(m, v.Exact)
 	if string(hidden) == string(text) && !exact {
 		return v, false, nil
 	}
@@ -44,10 +45,11 @@ func (f Values) textOf(v *pyexec.Value) ([]byte, error) {
 	return f.read(v.Path)
 }
 
-// maxMasked bounds the files in which secrets are looked for, in bytes, because they are held in memory.
+// maxMasked is the maximum size, in bytes, of a file that is scanned for secrets, because it is
+// held in memory.
 const maxMasked = 256 << 20
 
-// read gives the content of a file that a task has named, with the rights of the task's user.
+// read returns the contents of a file named by a task, with the permissions of the task's user.
 func (f Values) read(path string) ([]byte, error) {
 	file, err := f.User.Open(path)
 	if err != nil {
@@ -64,7 +66,7 @@ func (f Values) read(path string) ([]byte, error) {
 	return content, nil
 }
 
-// exactFragment is the last reference of a value if it is the whole value as Python pickles it.
+// exactFragment returns a value's last reference if that is the pickled form of the whole value.
 func exactFragment(v *pyexec.Value) (pyexec.Fragment, bool) {
 	if n := len(v.References); n > 0 {
 		f, ok := pyexec.ParseFragment(v.References[n-1])
@@ -73,20 +75,21 @@ func exactFragment(v *pyexec.Value) (pyexec.Fragment, bool) {
 	return pyexec.Fragment{}, false
 }
 
-// findsIn looks for secrets in what Python has pickled, base64.
-func findsIn(m *mask.Masker, pickled string) bool {
+// pickleHasSecret reports whether a base64-encoded pickle contains a secret.
+func pickleHasSecret(m *mask.Masker, pickled string) bool {
 	raw, err := base64.StdEncoding.DecodeString(pickled)
-	return err == nil && m.Finds(string(raw))
+	return err == nil && m.ContainsSecret(string(raw))
 }
 
-// hideError hides the secrets in an error. What Python has pickled of it is left out if it has one: the text is enough to raise it.
-func hideError(m *mask.Masker, e *pyexec.Error) *pyexec.Error {
+// redactError masks the secrets in an error. Its pickled form is dropped if it contains a secret,
+// because the text is enough to raise the error.
+func redactError(m *mask.Masker, e *pyexec.Error) *pyexec.Error {
 	if m == nil || e == nil {
 		return e
 	}
 	out := *e
 	out.Type, out.Message = m.Text(e.Type), m.Text(e.Message)
-	if findsIn(m, e.Exact) {
+	if pickleHasSecret(m, e.Exact) {
 		out.Exact = ""
 	}
 	out.Frames = slices.Clone(e.Frames)
@@ -97,18 +100,18 @@ func hideError(m *mask.Masker, e *pyexec.Error) *pyexec.Error {
 	return &out
 }
 
-// hideQuestion hides the secrets in a question to a person.
-func (f Values) hideQuestion(m *mask.Masker, req *pyexec.InputRequest) error {
+// redactPrompt masks the secrets in a prompt.
+func (f Values) redactPrompt(m *mask.Masker, req *pyexec.InputRequest) error {
 	if m == nil {
 		return nil
 	}
 	req.Template, req.Title, req.Initial = m.Text(req.Template), m.Text(req.Title), m.JSON(req.Initial)
 	for name, v := range req.Placeholders {
-		shown, found, err := f.hide(m, v)
+		shown, found, err := f.redact(m, v)
 		if err != nil {
 			return err
 		}
-		if found { // the key of the question already has a digest of this length
+		if found { // the prompt's key already has a digest of this length
 			shown.Canonical, shown.Local = v.Canonical[:min(len(v.Canonical), 16)], v.Local
 		}
 		req.Placeholders[name] = shown
@@ -116,18 +119,19 @@ func (f Values) hideQuestion(m *mask.Masker, req *pyexec.InputRequest) error {
 	return nil
 }
 
-// sealed is the form in which tasks get a value that has a secret.
+// sealed is the form in which tasks receive a value that contains a secret.
 type sealed struct {
 	Text  json.RawMessage `json:"text"`
 	Exact string          `json:"exact,omitempty"`
-	// Secrets are the secrets in the value, so that the next execution hides them too.
+	// Secrets lists the secrets in the value, so that the next execution redacts them too.
 	Secrets []string `json:"secrets"`
 }
 
-// keep stores a value for other executions. If it has a secret, people see the value without it, and tasks get an encrypted copy.
-func (e *execution) keep(ctx context.Context, v *pyexec.Value) (state.Value, error) {
+// storeValue stores a value for other executions. If it contains a secret, users see a redacted
+// value and tasks receive an encrypted copy.
+func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Value, error) {
 	m := e.mask.Load()
-	shown, found, err := e.a.Values.hide(m, *v)
+	shown, found, err := e.a.Values.redact(m, *v)
 	if err != nil {
 		return state.Value{}, err
 	}
@@ -163,8 +167,9 @@ func (e *execution) keep(ctx context.Context, v *pyexec.Value) (state.Value, err
 	return out, err
 }
 
-// give gives a value in the form that the function gets. From now on, the secrets in it are hidden in everything that this execution reports.
-func (e *execution) give(ctx context.Context, v *state.Value) (pyexec.Value, error) {
+// loadValue converts a stored value to the form that the function receives. From then on, its
+// secrets are redacted from everything that this execution reports.
+func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value, error) {
 	out, err := e.a.Values.toPython(ctx, v)
 	if v.Sealed == nil || err != nil {
 		return out, err
@@ -187,15 +192,15 @@ func (e *execution) give(ctx context.Context, v *state.Value) (pyexec.Value, err
 	if err := json.Unmarshal([]byte(text), &whole); err != nil {
 		return out, fmt.Errorf("a value that has a secret cannot be read: %w", err)
 	}
-	e.hides(whole.Secrets...)
+	e.addSecrets(whole.Secrets...)
 	references := out.References
 	out = pyexec.Inline(whole.Text)
 	out.Exact, out.References = whole.Exact, references
 	return out, nil
 }
 
-// hides adds secrets to those that are hidden in everything that the execution reports.
-func (e *execution) hides(secrets ...string) {
+// addSecrets adds to the secrets that are redacted from everything that the execution reports.
+func (e *execution) addSecrets(secrets ...string) {
 	for {
 		m := e.mask.Load()
 		if e.mask.CompareAndSwap(m, m.With(secrets...)) {

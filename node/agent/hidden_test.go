@@ -26,11 +26,12 @@ func knowing(t *testing.T, secrets ...string) *execution {
 	a := New(Config{Values: Values{Blobs: dirBlobs(t.TempDir())}})
 	a.vault.Store(v)
 	e := &execution{a: a, ctx: t.Context(), assign: &wire.Assign{}}
-	e.hides(secrets...)
+	e.addSecrets(secrets...)
 	return e
 }
 
-// TestValuesWithSecrets: people see the values without the secrets, and tasks get them as they were. A task that gets one hides its secrets too.
+// TestValuesWithSecrets: people see the values without the secrets, and tasks get them as they
+// were. A task that gets one hides its secrets too.
 func TestValuesWithSecrets(t *testing.T) {
 	t.Parallel()
 	const canary = "canary-7391"
@@ -50,7 +51,7 @@ func TestValuesWithSecrets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			giver, taker := knowing(t, canary, "12345678"), knowing(t)
-			kept, err := giver.keep(t.Context(), &v)
+			kept, err := giver.storeValue(t.Context(), &v)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -59,7 +60,7 @@ func TestValuesWithSecrets(t *testing.T) {
 				t.Errorf("kept as %s", text)
 			}
 			taker.a = giver.a
-			got, err := taker.give(t.Context(), &kept)
+			got, err := taker.loadValue(t.Context(), &kept)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -70,19 +71,20 @@ func TestValuesWithSecrets(t *testing.T) {
 			if taker.mask.Load().Text(canary) != "***" {
 				t.Error("whoever gets the value does not hide its secret")
 			}
-			again, err := giver.keep(t.Context(), &v)
+			again, err := giver.storeValue(t.Context(), &v)
 			if err != nil || again.Key != kept.Key || again.Key == "" {
 				t.Errorf("equal values have the keys %s and %s, %v", kept.Key, again.Key, err)
 			}
 		})
 	}
 	plain := pyexec.Inline(json.RawMessage(`{"a":1}`))
-	if kept, err := knowing(t, canary).keep(t.Context(), &plain); err != nil || kept.Sealed != nil || string(kept.Data) != `{"a":1}` {
+	if kept, err := knowing(t, canary).storeValue(t.Context(), &plain); err != nil || kept.Sealed != nil || string(kept.Data) != `{"a":1}` {
 		t.Errorf("%+v, %v", kept, err)
 	}
 }
 
-// TestValuesInForeignFiles: where secrets are looked for, too, a task's file is read with the rights of the task's user.
+// TestValuesInForeignFiles: where secrets are looked for, too, a task's file is read with the
+// rights of the task's user.
 func TestValuesInForeignFiles(t *testing.T) {
 	t.Parallel()
 	e := knowing(t, "canary-7391")
@@ -90,7 +92,7 @@ func TestValuesInForeignFiles(t *testing.T) {
 		t.Helper()
 		fragment, _ := json.Marshal([]any{"fragment", state.FormatExact, path, 1, nil})
 		for _, v := range []pyexec.Value{{Type: "file", Path: path}, {Type: "inline", Value: json.RawMessage(`"canary-7391"`), References: []json.RawMessage{fragment}}} {
-			if kept, err := e.keep(t.Context(), &v); err == nil || kept.Sealed != nil {
+			if kept, err := e.storeValue(t.Context(), &v); err == nil || kept.Sealed != nil {
 				t.Errorf("%s was read for a value in the form %s", path, v.Type)
 			}
 		}

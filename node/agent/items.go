@@ -15,7 +15,7 @@ func (e *execution) itemCall(item *pyexec.ItemRequest) *scheduler.ItemCall {
 		return call
 	}
 	mask, r := e.mask.Load(), item.Failure.Result()
-	r.Error = hideError(mask, r.Error)
+	r.Error = redactError(mask, r.Error)
 	failure := resultToState(r)
 	if r.Timeout {
 		failure.Reason = r.Error.Message

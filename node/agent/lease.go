@@ -13,29 +13,31 @@ import (
 )
 
 const (
-	// RenewEvery is how often an agent renews its lease.
-	RenewEvery = time.Second
-	// reviveAgain is the pause after the runner could not be brought back.
-	reviveAgain = time.Second
+	// RenewInterval is how often an agent renews its lease.
+	RenewInterval = time.Second
+	// reviveRetryDelay is the delay after a failed attempt to revive the runner.
+	reviveRetryDelay = time.Second
 )
 
-// lease is the agent's side of the leases (node/RULES.md 4). An execution may live until its lease, less a margin, has passed since the agent sent the
-// latest renewal that was answered.
+// lease is the agent's side of the leases (node/RULES.md 4). An execution may live for its lease,
+// less a margin, from the time that the agent sent the latest answered renewal.
 type lease struct {
 	seq     uint64
-	sent    map[uint64]time.Duration // on the present connection and not answered
-	short   time.Duration            // of executions without a longer one; 0 = no contact yet
+	sent    map[uint64]time.Duration // unanswered renewals on the current connection
+	short   time.Duration            // lease of executions without a longer one; 0 = no contact yet
 	contact time.Duration            // when the latest answered renewal was sent
-	free    bool                     // leases do not end: this node is the only voter
-	fenced  uint64                   // renewals up to this one do not make it free: they were sent before there were others
+	free    bool                     // leases do not expire: this node is the only voter
+	fenced  uint64                   // renewals up to this one predate other voters and cannot set free
 	// reviving is closed when the runner is back in service after a fence; nil at other times.
 	reviving chan struct{}
 }
 
-// fenceOf is the part of a lease after which the agent kills, so that everything is dead when the leader stops waiting.
+// fenceOf returns the part of a lease after which the agent kills, so that all processes are dead
+// by the time the leader stops waiting.
 func fenceOf(lease time.Duration) time.Duration { return lease / 10 * 7 }
 
-// until is the end of the short leases, 0 before the first contact and while there is none.
+// until returns when the short leases expire, or 0 before the first contact and while leases do not
+// expire.
 func (l *lease) until() time.Duration {
 	if l.short == 0 || l.free {
 		return 0
@@ -43,15 +45,18 @@ func (l *lease) until() time.Duration {
 	return l.contact + fenceOf(l.short)
 }
 
-// ends is when an execution is killed unless there is contact before.
-func (l *lease) ends(e *execution) time.Duration { return l.contact + fenceOf(max(e.lease, l.short)) }
+// expiry returns when an execution is killed unless there is contact first.
+func (l *lease) expiry(e *execution) time.Duration { return l.contact + fenceOf(max(e.lease, l.short)) }
 
-// over tells whether the lease of an execution has run out.
-func (l *lease) over(e *execution, now time.Duration) bool { return l.until() > 0 && now >= l.ends(e) }
+// expired reports whether an execution's lease has expired.
+func (l *lease) expired(e *execution, now time.Duration) bool {
+	return l.until() > 0 && now >= l.expiry(e)
+}
 
-// renew renews the lease as long as the connection lasts. It cuts a connection on which the leader does not answer.
+// renew renews the lease for as long as the connection lasts. It closes a connection on which the
+// leader does not answer.
 func (a *Agent) renew(ctx context.Context, s wire.Conn) {
-	ticker := time.NewTicker(RenewEvery)
+	ticker := time.NewTicker(RenewInterval)
 	defer ticker.Stop()
 	a.mu.Lock()
 	a.lease.sent = map[uint64]time.Duration{}
@@ -69,7 +74,7 @@ func (a *Agent) renew(ctx context.Context, s wire.Conn) {
 			a.mu.Unlock()
 			return
 		}
-		now, limit := a.Clock(), min(wire.Stalled, fenceOf(a.lease.short)/2)
+		now, limit := a.Clock(), min(wire.StallTimeout, fenceOf(a.lease.short)/2)
 		silent := false
 		for _, at := range a.lease.sent {
 			silent = silent || now-at >= limit
@@ -98,7 +103,8 @@ func (a *Agent) renewed(seq uint64, free bool) {
 	}
 }
 
-// confirmLocked notes a renewal that was sent at the given time and answered now. mu is held.
+// confirmLocked records that a renewal sent at the given time has been answered. The caller must
+// hold mu.
 func (a *Agent) confirmLocked(sent time.Duration) {
 	if sent >= a.lease.contact {
 		a.lease.contact = sent
@@ -106,7 +112,8 @@ func (a *Agent) confirmLocked(sent time.Duration) {
 	}
 }
 
-// FenceFrom makes leases end again, counted from the given time. This node was the only voter and is about to propose another.
+// FenceFrom makes leases expire again, measured from the given time. It is called when this node
+// was the only voter and is about to propose another.
 func (a *Agent) FenceFrom(then time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -114,16 +121,17 @@ func (a *Agent) FenceFrom(then time.Duration) {
 	a.confirmLocked(max(then, a.lease.contact))
 }
 
-// extendAfter is how long an execution runs before it asks for the longer lease that it may be entitled to.
+// extendAfter is how long an execution runs before it requests the longer lease that it may be
+// entitled to.
 const extendAfter = 5 * time.Second
 
-// extendLocked asks for longer leases. An execution has a longer one only after the answer of the leader, which must not wait for a shorter time than
-// the agent. mu is held.
+// extendLocked requests longer leases. A longer lease applies only after the leader's answer,
+// because the leader must not wait for less time than the agent. The caller must hold mu.
 func (a *Agent) extendLocked(now time.Duration) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		if e := a.executions[id]; !e.extended && !e.ended && now-e.accepted >= extendAfter {
 			e.extended = true
-			a.askLocked(&scheduler.ExtendLease{Session: a.session, Execution: id}, e.extend)
+			a.sendRequestLocked(&scheduler.ExtendLease{Session: a.session, Execution: id}, e.extend)
 		}
 	}
 }
@@ -138,7 +146,8 @@ func (e *execution) extend(reply scheduler.Reply) {
 	}
 }
 
-// reviveLocked brings the runner back into service. Executions that are to be started wait for it. mu is held.
+// reviveLocked brings the runner back into service. Executions that are about to start wait for it.
+// The caller must hold mu.
 func (a *Agent) reviveLocked() {
 	done := make(chan struct{})
 	a.lease.reviving = done
@@ -154,10 +163,10 @@ func (a *Agent) reviveLocked() {
 	})
 }
 
-// revive tries until the runner is back.
+// revive retries until the runner is back in service.
 func (a *Agent) revive(ctx context.Context) error {
 	if a.Announce != nil {
-		a.Announce() // the next supervisor makes statements about the new session
+		a.Announce() // the next supervisor's statements must name the new session
 	}
 	for {
 		err := a.Runner.Revive(ctx)
@@ -166,14 +175,15 @@ func (a *Agent) revive(ctx context.Context) error {
 		}
 		a.Log.Error("nothing can be run here, the next try follows", "error", err)
 		select {
-		case <-time.After(reviveAgain):
+		case <-time.After(reviveRetryDelay):
 		case <-ctx.Done():
 		}
 	}
 }
 
-// refused is called when the runner takes no executions. Its supervisor has died, and all processes with it.
-func (a *Agent) refused() {
+// runnerFenced is called when the runner refuses executions because its supervisor has died, and
+// all processes with it.
+func (a *Agent) runnerFenced() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.lease.reviving == nil {
@@ -181,15 +191,16 @@ func (a *Agent) refused() {
 	}
 }
 
-// leaseTick is how often an agent that is not idle looks at its leases. A timer could not tell it when the next one ends, because timers
-// stand still while the machine sleeps.
+// leaseTick is how often a busy agent checks its leases. A timer for the next expiry would not
+// work, because timers stop while the machine is suspended.
 const leaseTick = 50 * time.Millisecond
 
-// untilBusy waits until the agent has an execution, or a request that is not answered. It returns false if ctx ended first.
-func (a *Agent) untilBusy(ctx context.Context) bool {
+// waitBusy waits until the agent has an execution or an unanswered request. It returns false if ctx
+// is done first.
+func (a *Agent) waitBusy(ctx context.Context) bool {
 	for {
 		a.mu.Lock()
-		busy := len(a.executions)+len(a.asks) > 0
+		busy := len(a.executions)+len(a.requests) > 0
 		a.mu.Unlock()
 		if busy {
 			return true
@@ -202,56 +213,57 @@ func (a *Agent) untilBusy(ctx context.Context) bool {
 	}
 }
 
-// stir wakes untilBusy.
-func (a *Agent) stir() {
+// signalBusy wakes waitBusy.
+func (a *Agent) signalBusy() {
 	select {
 	case a.busy <- struct{}{}:
 	default:
 	}
 }
 
-// watchLeases kills executions whose leases run out. The supervisor does the same if this process hangs.
+// watchLeases kills executions whose leases expire. The supervisor does the same if this process
+// hangs.
 func (a *Agent) watchLeases(ctx context.Context) {
-	for a.untilBusy(ctx) && clock.Pause(ctx, leaseTick) {
+	for a.waitBusy(ctx) && clock.Pause(ctx, leaseTick) {
 		a.mu.Lock()
-		var over []string
-		a.keepLocked(a.Clock())
+		var expired []string
+		a.persistResultsLocked(a.Clock())
 		if now, until := a.Clock(), a.lease.until(); until > 0 && now >= until {
 			for _, e := range a.executions {
-				if !e.overdue && !e.ended && a.lease.over(e, now) {
+				if !e.overdue && !e.ended && a.lease.expired(e, now) {
 					e.overdue = true
-					over = append(over, e.id)
+					expired = append(expired, e.id)
 				}
 			}
 		}
 		a.mu.Unlock()
-		if len(over) > 0 {
-			a.Log.Warn("no contact with a quorum for too long: executions are killed whose leases have run out", "executions", len(over))
-			a.Runner.Lose(over)
+		if len(expired) > 0 {
+			a.Log.Warn("no contact with a quorum for too long: executions are killed whose leases have run out", "executions", len(expired))
+			a.Runner.Lose(expired)
 		}
 	}
 }
 
-// fenced ends a lost session: everything of it is killed, then a new one begins.
+// fenced ends a lost session: it kills all its executions and then starts a new session.
 func (a *Agent) fenced(ctx context.Context, reason string) error {
 	a.mu.Lock()
 	if !a.draining {
 		a.Log.Warn("session lost", "session", a.session, "reason", reason)
 	}
 	for _, e := range a.executions {
-		e.void = true // its further reports do not count
-		e.cancel()    // and values on their way are not needed
+		e.void = true // its further reports are ignored
+		e.cancel()    // values in transfer are no longer needed
 		a.forgetLocked(e)
 	}
-	for id, q := range a.asks {
-		if q.kept {
+	for id, q := range a.requests {
+		if q.persisted {
 			a.Results.drop(a.session, id)
 		}
 	}
-	a.asks = map[uint64]*ask{}
+	a.requests = map[uint64]*pendingRequest{}
 	a.mu.Unlock()
 	a.Runner.KillAll()
-	// A new session is also the statement that nothing of the old one is alive (node/RULES.md 6).
+	// Opening a new session also asserts that no process of the old one is alive (node/RULES.md 6).
 	if !a.waitIdle(ctx) {
 		return ctx.Err()
 	}
@@ -259,7 +271,7 @@ func (a *Agent) fenced(ctx context.Context, reason string) error {
 	leaving, gone, resumed := a.draining, a.gone, a.resumed
 	a.reset()
 	a.mu.Unlock()
-	if leaving { // the session was given back: no other one is wanted for now
+	if leaving { // the session was released, so do not open another yet
 		close(gone)
 		select {
 		case <-resumed:
@@ -270,17 +282,17 @@ func (a *Agent) fenced(ctx context.Context, reason string) error {
 	return a.revive(ctx)
 }
 
-// refusedPause is how long an agent waits before it asks again for a session that was refused.
-const refusedPause = 2 * time.Second
+// refusedRetryDelay is how long an agent waits before it requests a refused session again.
+const refusedRetryDelay = 2 * time.Second
 
 var errSessionRefused = errors.New("the leader refused the session")
 
-// refusedSession logs once why nothing is served here.
+// refusedSession logs why the session was refused, unless the reason is unchanged.
 func (a *Agent) refusedSession(reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.unwanted != reason {
+	if a.refusalReason != reason {
 		a.Log.Warn("nothing is served here for now", "reason", reason)
 	}
-	a.unwanted = reason
+	a.refusalReason = reason
 }

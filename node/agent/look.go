@@ -2,19 +2,19 @@ package agent
 
 import "time"
 
-// Look is what the simulation of whole meshes sees of an agent.
-type Look struct {
-	Idle  bool          // it is connected and holds nothing of any execution
-	Free  bool          // its leases do not end, because its node is the only voter
-	Fence time.Duration // when its short leases end, on Config.Clock
+// Snapshot is the agent state that the mesh simulation inspects.
+type Snapshot struct {
+	Idle  bool          // connected, with no state for any execution
+	Free  bool          // its leases do not expire, because its node is the only voter
+	Fence time.Duration // when its short leases expire, on Config.Clock
 }
 
-// Look returns all of it at one moment.
-func (a *Agent) Look() Look {
+// Snapshot returns a consistent view of the agent's state.
+func (a *Agent) Snapshot() Snapshot {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return Look{
-		Idle:  a.conn != nil && len(a.executions)+len(a.asks)+len(a.runs)+len(a.waiting) == 0,
+	return Snapshot{
+		Idle:  a.conn != nil && len(a.executions)+len(a.requests)+len(a.runs)+len(a.waiting) == 0,
 		Free:  a.lease.free,
 		Fence: a.lease.until(),
 	}

@@ -12,35 +12,35 @@ import (
 )
 
 const (
-	// maxSeries bounds the metrics of one execution.
+	// maxSeries is the maximum number of metrics per execution.
 	maxSeries = 1000
-	// bareThrottle is for a metric that was never defined, in points a second.
-	bareThrottle = 10
+	// defaultThrottle is the rate limit, in points per second, of a metric that was never defined.
+	defaultThrottle = 10
 )
 
-// series are the metrics of one execution. keep gets the points that are not dropped.
+// series holds the metrics of one execution. keep receives the points that are not dropped.
 type series struct {
 	began time.Time
-	keep  func(journal.Metric) // may block as back-pressure
+	keep  func(journal.Metric) // may block to apply backpressure
 	warn  func(text, key string)
 
 	mu    sync.Mutex // guards the rest
 	byKey map[string]*oneSeries
-	full  bool // and the log says so
-	over  bool
+	full  bool // maxSeries was reached, and that was logged
+	ended bool
 }
 
 // oneSeries is one metric.
 type oneSeries struct {
 	defined bool
-	window  time.Duration // at least between two points; 0 = none
-	open    time.Time     // when the next point may go out
+	window  time.Duration // minimum interval between points; 0 = none
+	open    time.Time     // when the next point may be sent
 	pending *journal.Metric
 	timer   *time.Timer // runs while pending is set
 
 	recorded  bool
 	automatic bool    // x is the time since the start
-	last      float64 // x that was given last
+	last      float64 // the last explicit x
 	warned    bool
 }
 
@@ -48,11 +48,11 @@ func newSeries(keep func(journal.Metric), warn func(text, key string)) *series {
 	return &series{began: time.Now(), keep: keep, warn: warn, byKey: map[string]*oneSeries{}}
 }
 
-// getLocked finds or makes a series; nil when there are too many.
+// getLocked finds or creates a series. It returns nil if there are too many.
 func (s *series) getLocked(key string) *oneSeries {
 	one := s.byKey[key]
 	if one == nil && len(s.byKey) < maxSeries {
-		one = &oneSeries{window: time.Second / bareThrottle}
+		one = &oneSeries{window: time.Second / defaultThrottle}
 		s.byKey[key] = one
 	}
 	if one == nil && !s.full {
@@ -62,12 +62,12 @@ func (s *series) getLocked(key string) *oneSeries {
 	return one
 }
 
-// define says how a metric is drawn; the first definition wins.
+// define sets how a metric is displayed. The first definition wins.
 func (s *series) define(key string, d pyexec.MetricDefinition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.getLocked(key)
-	if one == nil || one.defined || s.over {
+	if one == nil || one.defined || s.ended {
 		return
 	}
 	one.defined, one.window = true, 0
@@ -75,22 +75,23 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 		one.window = time.Duration(float64(time.Second) / *d.Throttle)
 	}
 	text, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
-		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // as the run document has it
-	if err == nil { // always: strings and numbers
+		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // same form as in the run document
+	if err == nil { // cannot fail: only strings and numbers
 		s.keep(journal.Metric{Key: key, Definition: text})
 	}
 }
 
-// record takes a point. Within a window, only the latest point is kept, and it is sent when the window closes.
+// record adds a point. Within a window, only the latest point is kept, and it is sent when the
+// window closes.
 func (s *series) record(key string, value float64, at *float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.getLocked(key)
-	if one == nil || s.over {
+	if one == nil || s.ended {
 		return
 	}
 	now := time.Now()
-	x, ok := one.place(now.Sub(s.began).Seconds(), at)
+	x, ok := one.position(now.Sub(s.began).Seconds(), at)
 	if !ok && !one.warned || at != nil && one.automatic && !one.warned {
 		one.warned = true
 		s.warn("points of a metric do not go on where the ones before ended: what is not in order is dropped or placed by time", key)
@@ -111,9 +112,9 @@ func (s *series) record(key string, value float64, at *float64) {
 	}
 }
 
-// place gives the x of a point. The first point says how: by time or by its own numbers, which must rise; false for a point
-// that does not.
-func (o *oneSeries) place(elapsed float64, at *float64) (x float64, ok bool) {
+// position returns the x of a point. The first point determines whether x is the elapsed time or
+// explicit. Explicit values must increase, and ok is false for one that does not.
+func (o *oneSeries) position(elapsed float64, at *float64) (x float64, ok bool) {
 	first := !o.recorded
 	o.recorded = true
 	if at == nil || o.automatic {
@@ -127,7 +128,7 @@ func (o *oneSeries) place(elapsed float64, at *float64) (x float64, ok bool) {
 	return *at, true
 }
 
-// close sends the point that has waited for the end of its window.
+// close sends the point that was waiting for the end of its window.
 func (s *series) close(one *oneSeries) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,11 +145,11 @@ func (s *series) closeLocked(one *oneSeries) {
 	s.keep(p)
 }
 
-// end sends the waiting points, when the execution is over.
+// end sends the pending points when the execution has finished.
 func (s *series) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.over = true
+	s.ended = true
 	for _, one := range s.byKey {
 		if one.timer != nil {
 			one.timer.Stop()

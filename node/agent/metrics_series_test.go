@@ -46,8 +46,8 @@ func (k *kept) check(t *testing.T, want ...string) {
 
 func number(x float64) *float64 { return &x }
 
-// TestPointsAreThrottled: the first point goes out at once, within a window only the latest is kept and goes out at its end;
-// what waits goes out when the execution ends.
+// TestPointsAreThrottled: the first point goes out at once, within a window only the latest is kept
+// and goes out at its end; what waits goes out when the execution ends.
 func TestPointsAreThrottled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -77,7 +77,8 @@ func TestPointsAreThrottled(t *testing.T) {
 	})
 }
 
-// TestPlacesOfPoints: the first point says whether x is the time or given; what was given must rise.
+// TestPlacesOfPoints: the first point says whether x is the time or given; what was given must
+// rise.
 func TestPlacesOfPoints(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

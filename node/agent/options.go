@@ -9,9 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// options are the options of a call, in the form in which Python sends them (Options.wire in pyexec/sdk/coflux/_options.py).
+// options are the options of a call, in the form in which Python sends them (Options.wire in
+// pyexec/sdk/coflux/_options.py).
 type options struct {
-	// CallOptions have the same form for the scheduler, so a new one needs nothing here.
+	// CallOptions have the same form in the scheduler, so adding one needs no change here.
 	scheduler.CallOptions
 	callHints
 	WaitFor   []int               `json:"wait_for"`
@@ -25,11 +26,11 @@ type options struct {
 	Requires  map[string][]string `json:"requires"`
 	Recurrent bool                `json:"recurrent"`
 	Durable   bool                `json:"durable"`
-	Restart   *bool               `json:"restart"` // false = not after a loss
+	Restart   *bool               `json:"restart"` // false = do not restart after a loss
 	Streams   json.RawMessage     `json:"streams"` // how the streams of the target are written: {"buffer": n or null, "timeout_ms"?: ms}
 }
 
-// readOptions is the one place where the options of a call are read.
+// readOptions decodes the options of a call into r. They are decoded nowhere else.
 func readOptions(r *scheduler.SubmitStep, text json.RawMessage) (callHints, error) {
 	var o options
 	if len(text) > 0 {
@@ -40,7 +41,7 @@ func readOptions(r *scheduler.SubmitStep, text json.RawMessage) (callHints, erro
 	return o.callHints, o.fill(r)
 }
 
-// fill puts the options into a request.
+// fill copies the options into a request.
 func (o *options) fill(r *scheduler.SubmitStep) (err error) {
 	r.CallOptions, r.Once = o.CallOptions, o.Restart != nil && !*o.Restart
 	r.Options = state.Options{WaitFor: o.WaitFor, Delay: int64(o.Delay), Timeout: int64(o.Timeout), Lease: int64(o.Lease), Requires: o.Requires,
@@ -51,16 +52,16 @@ func (o *options) fill(r *scheduler.SubmitStep) (err error) {
 	if o.Retries != nil {
 		r.Retries = &state.Retries{Limit: o.Retries.Limit, BackoffMin: int64(o.Retries.BackoffMinMS), BackoffMax: int64(o.Retries.BackoffMaxMS)}
 	}
-	if r.Memo, err = memoOf(o.Memo); err != nil {
+	if r.Memo, err = parseMemo(o.Memo); err != nil {
 		return err
 	}
 	if o.Defer != nil {
-		if r.Defer, err = paramsOf("defer", o.Defer.Params); err != nil {
+		if r.Defer, err = parseParams("defer", o.Defer.Params); err != nil {
 			return err
 		}
 	}
 	if c := o.Cache; c != nil {
-		p, err := paramsOf("cache", c.Params)
+		p, err := parseParams("cache", c.Params)
 		if err != nil {
 			return err
 		}
@@ -69,8 +70,8 @@ func (o *options) fill(r *scheduler.SubmitStep) (err error) {
 	return nil
 }
 
-// memoOf reads the option memo of a call: absent, true, false or a list of indexes.
-func memoOf(raw json.RawMessage) (*scheduler.Memo, error) {
+// parseMemo parses a call's memo option: absent, true, false or a list of indexes.
+func parseMemo(raw json.RawMessage) (*scheduler.Memo, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
 	}
@@ -85,8 +86,8 @@ func memoOf(raw json.RawMessage) (*scheduler.Memo, error) {
 	return memo, nil
 }
 
-// paramsOf reads which arguments an option of a call looks at: true or a list of indexes.
-func paramsOf(option string, raw json.RawMessage) (*scheduler.Params, error) {
+// parseParams parses the arguments that a call option applies to: true or a list of indexes.
+func parseParams(option string, raw json.RawMessage) (*scheduler.Params, error) {
 	p := &scheduler.Params{}
 	if err := json.Unmarshal(raw, &p.All); err == nil && p.All {
 		return p, nil

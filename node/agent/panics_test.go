@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// An execution with which the node runs into a bug fails, whether that is at its start or at what it asks for. The agent goes on.
+// An execution with which the node runs into a bug fails, whether that is at its start or at what
+// it asks for. The agent goes on.
 func TestPanicAtAnExecution(t *testing.T) {
 	t.Parallel()
 	a, r := newLoneAgent(t)

@@ -13,7 +13,7 @@ func TestAStepWithSecretsCanAskQuestions(t *testing.T) {
 		value := pyexec.Inline([]byte(`"report.csv very-secret-value"`))
 		value.Canonical, value.Local = "0123456789abcdef0123", true
 		req := pyexec.InputRequest{Template: "{x}?", Schema: schema, Placeholders: map[string]pyexec.Value{"x": value}}
-		if err := (Values{}).hideQuestion((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {
+		if err := (Values{}).redactPrompt((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {
 			t.Fatal(err)
 		}
 		if err := checkInput(&req); err != nil {

@@ -14,11 +14,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// visibleGPUs names the GPUs that a process may use, by number or id. All libraries of CUDA look at it once, when they start.
+// visibleGPUs is the variable that lists the GPUs a process may use, by number or ID. All CUDA
+// libraries read it once, at startup.
 const visibleGPUs = "CUDA_VISIBLE_DEVICES"
 
-// Resources gives the resources of an agent: those that it finds, unless the items of --resource say otherwise. gpus are the names of its GPUs, in their
-// order.
+// Resources returns an agent's detected resources, overridden by the items of --resource. gpus
+// lists the names of its GPUs in order.
 func Resources(items []string) (all state.Amounts, gpus []string, err error) {
 	given, err := scheduler.ParseResources(items)
 	if err != nil {
@@ -50,18 +51,20 @@ func Resources(items []string) (all state.Amounts, gpus []string, err error) {
 	return all, gpus, nil
 }
 
-// maxGPUs is how many one machine may have, and maxInstances into how many parts MIG divides each.
+// maxGPUs is the maximum number of GPUs per machine, and maxInstances the maximum number of MIG
+// instances per GPU.
 const maxGPUs, maxInstances = 1024, 7
 
-// findGPUs gives the names of NVIDIA's GPUs that this process may use. list is CUDA_VISIBLE_DEVICES, if named says that it is set.
-func findGPUs(root, list string, named bool) (names []string) {
+// findGPUs returns the names of the NVIDIA GPUs that this process may use. list is the value of
+// CUDA_VISIBLE_DEVICES, and isSet reports whether that is set.
+func findGPUs(root, list string, isSet bool) (names []string) {
 	n := 0
 	devices, _ := filepath.Glob(filepath.Join(root, "dev/nvidia[0-9]*"))
-	if n = len(devices); n == 0 { // they may be made at the first use
+	if n = len(devices); n == 0 { // the device files may be created on first use
 		found, _ := os.ReadDir(filepath.Join(root, "proc/driver/nvidia/gpus"))
 		n = len(found)
 	}
-	if !named {
+	if !isSet {
 		for i := range n {
 			names = append(names, strconv.Itoa(i))
 		}
@@ -69,13 +72,13 @@ func findGPUs(root, list string, named bool) (names []string) {
 	}
 	for name := range strings.SplitSeq(list, ",") {
 		name = strings.TrimSpace(name)
-		most := n
+		limit := n
 		if strings.HasPrefix(name, "MIG-") {
-			most *= maxInstances
+			limit *= maxInstances
 		} else if number, err := strconv.Atoi(name); err != nil && !strings.HasPrefix(name, "GPU-") || err == nil && (number < 0 || number >= n) {
-			break // as in "NoDevFiles"; CUDA ignores what comes after it, too
+			break // as in "NoDevFiles"; CUDA also ignores the rest
 		}
-		if len(names) >= most || slices.Contains(names, name) {
+		if len(names) >= limit || slices.Contains(names, name) {
 			break
 		}
 		names = append(names, name)
@@ -83,7 +86,8 @@ func findGPUs(root, list string, named bool) (names []string) {
 	return names
 }
 
-// gpuEnvironment gives the variables by which an execution sees only its own GPUs; nil if it has none.
+// gpuEnvironment returns the variables that restrict an execution to its own GPUs, or nil if it has
+// none.
 func (a *Agent) gpuEnvironment(numbers []int) map[string]string {
 	var names []string
 	for _, n := range numbers {

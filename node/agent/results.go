@@ -16,10 +16,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// results are the results that an agent could not deliver yet, one file each, so that a restart of the node loses none.
+// results stores the results that an agent could not deliver yet, one per file, so that none is
+// lost when the node restarts.
 type results struct {
 	dir   string
-	files serial // keeps writing and removing in order
+	files serial // keeps writes and removals in order
 	log   hclog.Logger
 }
 
@@ -30,32 +31,32 @@ func OpenResults(dir string, log hclog.Logger) (*results, error) {
 	return &results{dir: dir, log: log}, nil
 }
 
-func (r *results) path(session string, ask uint64) string {
-	return filepath.Join(r.dir, fmt.Sprint(session, "-", ask))
+func (r *results) path(session string, id uint64) string {
+	return filepath.Join(r.dir, fmt.Sprint(session, "-", id))
 }
 
-// keep writes a request that reports a result.
-func (r *results) keep(session string, ask uint64, body []byte) {
+// save writes a request that reports a result.
+func (r *results) save(session string, id uint64, body []byte) {
 	r.files.do(func() {
-		if err := writeSynced(r.path(session, ask), body); err != nil {
+		if err := writeSynced(r.path(session, id), body); err != nil {
 			r.log.Warn("a result that waits for contact is not on disk: a restart of this node would lose it", "error", err)
 		}
 	})
 }
 
-// drop forgets one that was delivered.
-func (r *results) drop(session string, ask uint64) {
-	r.files.do(func() { _ = os.Remove(r.path(session, ask)) }) // if it stays, it is delivered once more, which changes nothing
+// drop removes a result that has been delivered.
+func (r *results) drop(session string, id uint64) {
+	r.files.do(func() { _ = os.Remove(r.path(session, id)) }) // a leftover file is delivered again, which is harmless
 }
 
-// settle waits until the earlier writes and removals are done.
-func (r *results) settle() {
+// flush waits for earlier writes and removals to finish.
+func (r *results) flush() {
 	done := make(chan struct{})
 	r.files.do(func() { close(done) })
 	<-done
 }
 
-// writeSynced makes a file that is whole if it is there.
+// writeSynced writes a file atomically and durably.
 func writeSynced(path string, data []byte) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), ".new-")
 	if err != nil {
@@ -77,9 +78,9 @@ func writeSynced(path string, data []byte) (err error) {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Deliver sends the results that an earlier start has left. This happens before this start opens a session, which ends the earlier ones. It returns when
-// all are decided, or ctx ends.
-func (r *results) Deliver(ctx context.Context, blobs BlobStore, ask func(context.Context, scheduler.Request) error) {
+// Deliver sends the results left by an earlier start. It runs before this start opens a session,
+// which ends the earlier sessions. It returns when all results are decided or ctx is done.
+func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, scheduler.Request) error) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
 		r.log.Error("results of an earlier start cannot be delivered", "error", err)
@@ -96,7 +97,7 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, ask func(context
 			var q scheduler.Request
 			if q, err = scheduler.DecodeRequest(body); err == nil {
 				hold(ctx, blobs, q, r.log)
-				for err = ask(ctx, q); err != nil && clock.Pause(ctx, time.Second); err = ask(ctx, q) {
+				for err = submit(ctx, q); err != nil && clock.Pause(ctx, time.Second); err = submit(ctx, q) {
 				}
 			}
 		}
@@ -110,19 +111,20 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, ask func(context
 	}
 }
 
-// hold leases the blobs that a request names, which may have waited for longer than their leases, until it succeeds or ctx ends.
+// hold leases the blobs of a request, which may have waited longer than their leases last. It
+// retries until it succeeds or ctx is done.
 func hold(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.Logger) {
 	keys := slices.Collect(state.BlobKeys(q))
 	if len(keys) == 0 || blobs == nil {
 		return
 	}
-	for told := false; ; told = true {
+	for logged := false; ; logged = true {
 		err := blobs.Hold(ctx, keys)
 		if errors.Is(err, blob.ErrNotFound) {
 			log.Error("a value that waited for contact is lost", "error", err)
 			return
 		}
-		if err != nil && !told && ctx.Err() == nil {
+		if err != nil && !logged && ctx.Err() == nil {
 			log.Warn("too few nodes keep a value that waited for contact: its result, and all that follows, waits until they do", "error", err)
 		}
 		if err == nil || !clock.Pause(ctx, time.Second) {

@@ -2,8 +2,8 @@ package agent
 
 import "sync"
 
-// serial runs functions one after another, in the order in which they came, on a goroutine that exists only while there
-// is something to run. The zero value is ready.
+// serial runs functions one at a time in FIFO order, on a goroutine that exists only while there is
+// work. The zero value is ready to use.
 type serial struct {
 	mu      sync.Mutex // guards the rest
 	queue   []func()

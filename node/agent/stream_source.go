@@ -7,31 +7,32 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// streamSource gives the items of streams.
+// streamSource provides the items of streams.
 type streamSource interface {
-	// Next gives the items from the given one on, at most so many, as soon as there are any. If none follow, it gives the reason.
-	Next(ctx context.Context, workspace, stream string, item int64, most int) (items []state.Value, ending *state.Ending, err error)
+	// Next waits for items and returns up to limit of them, starting at item. If no more items
+	// follow, it returns the stream's ending.
+	Next(ctx context.Context, workspace, stream string, item int64, limit int) (items []state.Value, ending *state.Ending, err error)
 }
 
 // workerStreams reads streams from the node to which the worker is attached.
 type workerStreams struct {
 	a *Agent
 	// The rest is guarded by a.mu.
-	last  uint64
-	asked map[uint64]*streamQuestion
+	last    uint64
+	pending map[uint64]*pendingRead
 }
 
-type streamQuestion struct {
+type pendingRead struct {
 	request *wire.ReadStream
 	answer  chan *wire.StreamPart
 }
 
-// Next implements streamSource. The node knows the workspace of the session.
-func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, most int) ([]state.Value, *state.Ending, error) {
+// Next implements streamSource. The node derives the workspace from the session.
+func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, limit int) ([]state.Value, *state.Ending, error) {
 	w.a.mu.Lock()
 	w.last++
-	q := &streamQuestion{&wire.ReadStream{Number: w.last, Stream: stream, Item: item, Most: most}, make(chan *wire.StreamPart, 1)}
-	w.asked[q.request.Number] = q
+	q := &pendingRead{&wire.ReadStream{Number: w.last, Stream: stream, Item: item, Most: limit}, make(chan *wire.StreamPart, 1)}
+	w.pending[q.request.Number] = q
 	w.a.sendLocked(&wire.Frame{ReadStream: q.request})
 	w.a.mu.Unlock()
 	select {
@@ -41,14 +42,14 @@ func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, 
 	}
 	w.a.mu.Lock()
 	defer w.a.mu.Unlock()
-	delete(w.asked, q.request.Number)
+	delete(w.pending, q.request.Number)
 	w.a.sendLocked(&wire.Frame{ReadStream: &wire.ReadStream{Number: q.request.Number, Over: true}})
 	return nil, nil, ctx.Err()
 }
 
-// askAgainLocked sends all requests again, on a new connection. a.mu is held.
-func (w *workerStreams) askAgainLocked() {
-	for _, q := range w.asked {
+// resendLocked resends all pending reads on a new connection. The caller must hold a.mu.
+func (w *workerStreams) resendLocked() {
+	for _, q := range w.pending {
 		w.a.sendLocked(&wire.Frame{ReadStream: q.request})
 	}
 }
@@ -56,8 +57,8 @@ func (w *workerStreams) askAgainLocked() {
 func (w *workerStreams) answered(part *wire.StreamPart) {
 	w.a.mu.Lock()
 	defer w.a.mu.Unlock()
-	if q := w.asked[part.Number]; q != nil {
-		delete(w.asked, part.Number)
+	if q := w.pending[part.Number]; q != nil {
+		delete(w.pending, part.Number)
 		q.answer <- part
 	}
 }

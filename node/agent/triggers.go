@@ -14,34 +14,36 @@ import (
 )
 
 const (
-	// MaxFound is how many runs one look may ask for.
+	// MaxFound is the maximum number of runs that one poll may request.
 	MaxFound = 100_000
-	// foundPerRequest is about how many bytes of them go into one request.
+	// foundPerRequest is the approximate number of bytes of those runs per request.
 	foundPerRequest = 48 << 10
-	// namedFound is how many of them the answer describes.
-	namedFound = 20
-	// longestLook bounds a look with all that it stores. The leases of its first blobs last twice as long.
-	longestLook = time.Hour
+	// maxDescribedFound is how many of those runs the poll result describes.
+	maxDescribedFound = 20
+	// pollTimeout bounds a poll, including everything that it stores. The leases of its first blobs
+	// last twice as long.
+	pollTimeout = time.Hour
 )
 
-// look is one look of a trigger. It stores values and hides secrets as an execution does, but the leader knows no such execution.
-type look struct {
+// triggerPoll is one poll of a trigger. It stores values and redacts secrets as an execution does,
+// but the leader has no record of such an execution.
+type triggerPoll struct {
 	*execution
-	ask *wire.Look
+	request *wire.Poll
 
-	mu      sync.Mutex // guards the rest
-	found   []scheduler.Found
-	assets  map[string]scheduler.PersistAsset // by id
-	memory  []state.Memory
-	dropped []string
-	said    wire.Looked
+	mu         sync.Mutex // guards the rest
+	found      []scheduler.Found
+	assets     map[string]scheduler.PersistAsset // by id
+	newState   []state.TriggerStatePart
+	dropped    []string
+	pollResult wire.PollResult
 }
 
-// look does what the leader asks for, and answers when that is committed.
-func (a *Agent) look(ask *wire.Look) {
-	l := &look{ask: ask, assets: map[string]scheduler.PersistAsset{}, said: wire.Looked{ID: ask.ID}}
-	l.execution = &execution{a: a, id: "look-" + ask.ID, assign: &wire.Assign{Secrets: ask.Secrets}, files: newAssetFiles()}
-	l.ctx, l.cancel = context.WithTimeout(a.Ctx, longestLook)
+// poll runs the poll that the leader requested, and replies once its findings are committed.
+func (a *Agent) poll(request *wire.Poll) {
+	l := &triggerPoll{request: request, assets: map[string]scheduler.PersistAsset{}, pollResult: wire.PollResult{ID: request.ID}}
+	l.execution = &execution{a: a, id: "look-" + request.ID, assign: &wire.Assign{Secrets: request.Secrets}, files: newAssetFiles()}
+	l.ctx, l.cancel = context.WithTimeout(a.Ctx, pollTimeout)
 	a.mu.Lock()
 	session, conn := a.session, a.conn
 	a.mu.Unlock()
@@ -51,7 +53,7 @@ func (a *Agent) look(ask *wire.Look) {
 	}
 	a.wg.Go(func() {
 		defer l.cancel()
-		go func() { // the next connection may lead to another leader, which asks again
+		go func() { // the next connection may be to another leader, which polls again
 			select {
 			case <-conn.Done():
 				l.cancel()
@@ -59,70 +61,71 @@ func (a *Agent) look(ask *wire.Look) {
 			}
 		}()
 		var err error
-		if bug := panics.Call(a.Log, "a look of trigger "+ask.Module+"/"+ask.Target, func() { err = l.run(session) }); bug != nil {
+		if bug := panics.Call(a.Log, "a look of trigger "+request.Module+"/"+request.Target, func() { err = l.run(session) }); bug != nil {
 			err = errors.New(bugMessage + bug.Error())
 		}
 		l.mu.Lock()
-		said := l.said
+		result := l.pollResult
 		l.mu.Unlock()
 		var refused *scheduler.Error
 		switch {
 		case errors.As(err, &refused):
-			said = wire.Looked{ID: ask.ID, Error: refused.Message, Outdated: refused.Code == scheduler.CodeOutdated || refused.Code == scheduler.CodeFenced}
+			result = wire.PollResult{ID: request.ID, Error: refused.Message, Outdated: refused.Code == scheduler.CodeOutdated || refused.Code == scheduler.CodeFenced}
 		case err != nil:
-			said = wire.Looked{ID: ask.ID, Error: err.Error(), Output: said.Output}
+			result = wire.PollResult{ID: request.ID, Error: err.Error(), Output: result.Output}
 		}
-		said.Error = l.mask.Load().Text(said.Error)
-		conn.Send(&wire.Frame{Looked: &said})
+		result.Error = l.mask.Load().Text(result.Error)
+		conn.Send(&wire.Frame{Looked: &result})
 	})
 }
 
-func (l *look) run(session string) error {
+func (l *triggerPoll) run(session string) error {
 	secrets, err := l.secrets()
 	if err != nil {
 		return err
 	}
-	switch l.ask.Source.Kind {
+	switch l.request.Source.Kind {
 	case state.SourceFiles:
-		err = l.forFiles(secrets)
+		err = l.pollFiles(secrets)
 	case state.SourceFunction:
-		err = l.byFunction(secrets)
+		err = l.pollFunction(secrets)
 	default:
-		err = fmt.Errorf("this version does not know triggers of the kind %q", l.ask.Source.Kind)
+		err = fmt.Errorf("this version does not know triggers of the kind %q", l.request.Source.Kind)
 	}
-	if err != nil || l.ask.Trial || len(l.found)+len(l.memory)+len(l.dropped) == 0 {
+	if err != nil || l.request.Trial || len(l.found)+len(l.newState)+len(l.dropped) == 0 {
 		return err
 	}
-	return l.handIn(session)
+	return l.commit(session)
 }
 
-// add notes the argument of a run.
-func (l *look) add(argument state.Value, what string) error {
+// add records the argument of a run.
+func (l *triggerPoll) add(argument state.Value, what string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.found) == MaxFound {
 		return fmt.Errorf("a look may start %d runs, and this one has found more: return fewer things at a time, or put several into each run with batch=", MaxFound)
 	}
 	l.found = append(l.found, scheduler.Found{Argument: argument, What: what})
-	if l.said.Runs++; len(l.said.Found) < namedFound {
-		l.said.Found = append(l.said.Found, what)
+	if l.pollResult.Runs++; len(l.pollResult.Found) < maxDescribedFound {
+		l.pollResult.Found = append(l.pollResult.Found, what)
 	}
 	return nil
 }
 
-// note adds a sentence to what people see of the look.
-func (l *look) note(format string, args ...any) {
+// note adds a message for users to the poll result.
+func (l *triggerPoll) note(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.said.Notes = append(l.said.Notes, fmt.Sprintf(format, args...))
+	l.pollResult.Notes = append(l.pollResult.Notes, fmt.Sprintf(format, args...))
 }
 
-// handIn gives the leader what was found, in as many requests as it takes. The last one has the memory.
-func (l *look) handIn(session string) error {
+// commit submits the poll's findings to the leader, in as many requests as needed. The last one
+// carries the trigger's state.
+func (l *triggerPoll) commit(session string) error {
 	for from := 0; ; {
-		r := &scheduler.NoteFound{Session: session, Name: l.ask.Module + "/" + l.ask.Target, Look: l.ask.ID, Version: l.ask.Version, From: from}
+		r := &scheduler.NoteFound{Session: session, Name: l.request.Module + "/" + l.request.Target, Look: l.request.ID, Version: l.request.Version, From: from}
 		size := 0
-		// Assets go first, because a batch may refer to more of them than fit a request.
+		// Assets go first, because a batch may refer to more of them than fit in a request.
 		for id, a := range l.assets {
 			if size >= foundPerRequest {
 				break
@@ -135,7 +138,7 @@ func (l *look) handIn(session string) error {
 			r.Found, size = append(r.Found, f), size+128+len(f.What)+sizeOf(&f.Argument)
 		}
 		if r.Last = from == len(l.found) && len(l.assets) == 0; r.Last {
-			r.Memory, r.Dropped = l.memory, l.dropped
+			r.Memory, r.Dropped = l.newState, l.dropped
 		}
 		if err := l.decide(r); err != nil || r.Last {
 			return err
@@ -143,7 +146,7 @@ func (l *look) handIn(session string) error {
 	}
 }
 
-// sizeOf is about how many bytes a value takes in a row.
+// sizeOf estimates how many bytes a value takes in a row.
 func sizeOf(v *state.Value) int {
 	if v == nil {
 		return 0
@@ -151,11 +154,11 @@ func sizeOf(v *state.Value) int {
 	return len(v.Data) + len(v.Exact) + 256*len(v.References) + 128 + sizeOf(v.Sealed)
 }
 
-// decide waits for the answer to a request.
-func (l *look) decide(r scheduler.Request) error {
+// decide sends a request and waits for the answer.
+func (l *triggerPoll) decide(r scheduler.Request) error {
 	answer := make(chan *scheduler.Error, 1)
 	l.a.mu.Lock()
-	l.a.askLocked(r, func(p scheduler.Reply) { answer <- p.Err })
+	l.a.sendRequestLocked(r, func(p scheduler.Reply) { answer <- p.Err })
 	l.a.mu.Unlock()
 	select {
 	case refused := <-answer:

@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// A poll copies about copiedFiles or copiedBytes, and leaves the rest to the next one, so that the
-	// first runs can start.
+	// A poll copies about copiedFiles or copiedBytes, and leaves the rest to the next one, so that
+	// the first runs can start.
 	copiedFiles, copiedBytes = 200, 1 << 30
-	// maxCopied is how many copied files a run gets at most: the references to them have to fit a row.
+	// maxCopied is the maximum number of copied files per run, because the references to them must
+	// fit in a row.
 	maxCopied = 500
 )
 
 // runsOf splits groups into the files of single runs.
-func (f *filesLook) runsOf(groups []filescan.Group) (runs []filescan.Group) {
+func (f *filesPoll) runsOf(groups []filescan.Group) (runs []filescan.Group) {
 	perRun := max(f.source.Batch, 1)
 	if f.source.Batch == state.BatchAll {
 		perRun = filescan.MaxFiles
@@ -44,8 +45,8 @@ func (f *filesLook) runsOf(groups []filescan.Group) (runs []filescan.Group) {
 	return runs
 }
 
-// share returns how many of the runs this poll takes.
-func (f *filesLook) share(runs []filescan.Group) int {
+// runsThisPoll returns how many of the runs this poll handles.
+func (f *filesPoll) runsThisPoll(runs []filescan.Group) int {
 	count, size := 0, int64(0)
 	for i, run := range runs {
 		if i == MaxFound || f.copies() && (count >= copiedFiles || size >= copiedBytes) {
@@ -58,20 +59,21 @@ func (f *filesLook) share(runs []filescan.Group) int {
 	return len(runs)
 }
 
-func (f *filesLook) copies() bool { return f.source.Copy && !f.ask.Trial }
+func (f *filesPoll) copies() bool { return f.source.Copy && !f.request.Trial }
 
-// fileArgument is a file as a run gets it: its path, or else an asset.
+// fileArgument is a file as a run receives it: a path or an asset.
 type fileArgument struct {
 	filescan.File
 	asset *state.Reference
 }
 
-// arguments copies the files, if runs get copies. It leaves out those that have changed meanwhile and
-// those that cannot be copied, of which the error names one. A marked tree is left out as a whole.
-func (f *filesLook) arguments(runs []filescan.Group) ([][]fileArgument, error) {
+// arguments copies the files, if runs receive copies. It omits files that have changed in the
+// meantime and files that cannot be copied, one of which is named in the error. A marked tree is
+// omitted as a whole.
+func (f *filesPoll) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 	all := make([][]fileArgument, len(runs))
 	var copies errgroup.Group
-	copies.SetLimit(filesAtOnce)
+	copies.SetLimit(maxParallelFiles)
 	for i, run := range runs {
 		all[i] = make([]fileArgument, len(run.Files))
 		for j, file := range run.Files {
@@ -96,8 +98,8 @@ func (f *filesLook) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 	return slices.DeleteFunc(all, func(files []fileArgument) bool { return len(files) == 0 }), err
 }
 
-// copy makes an asset of a file; nil if the file is not the same any more.
-func (f *filesLook) copy(file filescan.File) (*state.Reference, error) {
+// copy stores a file as an asset. It returns nil if the file has changed since it was listed.
+func (f *filesPoll) copy(file filescan.File) (*state.Reference, error) {
 	content, unchanged, err := f.open(file)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, s3.ErrNotFound) {
 		return nil, nil
@@ -111,16 +113,17 @@ func (f *filesLook) copy(file filescan.File) (*state.Reference, error) {
 		return nil, err
 	}
 	name := filescan.Printable(path.Base(file.Path))
-	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: {BlobKey: key, Size: size, Metadata: typeOf(name)}}})
+	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: {BlobKey: key, Size: size, Metadata: fileMetadata(name)}}})
 	if err != nil {
 		return nil, err
 	}
 	return &ref, nil
 }
 
-// open reads a file. unchanged tells afterwards whether it is still the one that was listed.
-func (f *filesLook) open(file filescan.File) (content io.ReadCloser, unchanged func() bool, err error) {
-	if s3.Is(file.Path) {
+// open opens a file. After it has been read, unchanged reports whether it is still the file that
+// was listed.
+func (f *filesPoll) open(file filescan.File) (content io.ReadCloser, unchanged func() bool, err error) {
+	if s3.IsURL(file.Path) {
 		bucket, key, err := f.bucket(file.Path)
 		if err == nil {
 			content, err = bucket.GetVersion(f.ctx, key, file.ETag)
@@ -134,9 +137,9 @@ func (f *filesLook) open(file filescan.File) (content io.ReadCloser, unchanged f
 	return opened, func() bool { return file.Unchanged(opened) }, nil
 }
 
-// addAsset stores the list of an asset. Its row is written with what the look has found.
-func (l *look) addAsset(list asset.List) (state.Reference, error) {
-	r, err := l.a.Values.persisted(l.ctx, list)
+// addAsset stores an asset's file list. Its row is written with the poll's findings.
+func (l *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
+	r, err := l.a.Values.storeAssetList(l.ctx, list)
 	if err != nil {
 		return state.Reference{}, err
 	}
@@ -147,16 +150,16 @@ func (l *look) addAsset(list asset.List) (state.Reference, error) {
 	return state.Reference{Kind: state.KindAsset, ID: id, Name: r.Name, Count: r.Count, Size: r.Size}, nil
 }
 
-// start asks for the run of some files.
-func (f *filesLook) start(files []fileArgument) error {
+// start requests a run for the files.
+func (f *filesPoll) start(files []fileArgument) error {
 	var texts, keys []string
 	var references []state.Reference
 	for i, file := range files {
 		if file.asset == nil {
-			texts = append(texts, pathText(file.Path))
+			texts = append(texts, pathJSON(file.Path))
 			continue
 		}
-		texts = append(texts, fmt.Sprintf(`{"type":"ref","index":%d,"origin":%s}`, i, pathText(file.Path)))
+		texts = append(texts, fmt.Sprintf(`{"type":"ref","index":%d,"origin":%s}`, i, pathJSON(file.Path)))
 		keys, references = append(keys, fmt.Sprintf(`{"type":"ref","index":%d}`, i)), append(references, *file.asset)
 	}
 	join := func(texts []string) []byte {
@@ -172,11 +175,12 @@ func (f *filesLook) start(files []fileArgument) error {
 	if value.References = references; len(keys) > 0 { // caches compare a File by name and content, not by origin
 		value.Key = fmt.Sprintf("%x", sha256.Sum256(join(keys)))
 	}
-	return f.add(value, filescan.Some(files[0].Path, len(files)))
+	return f.add(value, filescan.FormatExample(files[0].Path, len(files)))
 }
 
-// pathText is a path in JSON. Bytes that are no UTF-8 become the surrogates with which Python opens such a file.
-func pathText(name string) string {
+// pathJSON encodes a path as a JSON string. Bytes that are not valid UTF-8 become the surrogates
+// that Python uses to open such a file.
+func pathJSON(name string) string {
 	var text strings.Builder
 	for name != "" {
 		r, n := utf8.DecodeRuneInString(name)

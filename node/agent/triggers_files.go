@@ -19,30 +19,31 @@ import (
 )
 
 const (
-	// listPatience is how long the folders of a trigger may take to be listed.
-	listPatience = 2 * time.Minute
+	// listTimeout bounds the time to list a trigger's directories.
+	listTimeout = 2 * time.Minute
 )
 
-// watched is what the looks at files share. The zero value is ready.
+// watched holds the state shared by file polls. The zero value is ready to use.
 type watched struct {
-	// hung has the triggers of which a look was given up and still waits for a folder. No further one begins, because each would block a thread.
+	// hung holds the triggers with an abandoned poll that is still blocked on a directory. No new
+	// poll starts for them, because each would block a thread.
 	hung    sync.Map
 	probing sync.Map // the same for probes
 	buckets sync.Map // by name and secrets
 }
 
-// forFiles looks for new files.
-func (l *look) forFiles(secrets map[string]string) error {
-	name := l.ask.Module + "/" + l.ask.Target
+// pollFiles polls for new files.
+func (l *triggerPoll) pollFiles(secrets map[string]string) error {
+	name := l.request.Module + "/" + l.request.Target
 	if _, hung := l.a.watched.hung.Load(name); hung {
 		return errors.New("its folder has not answered the look before this one yet")
 	}
-	f := &filesLook{look: l, source: &l.ask.Source, secrets: secrets, listed: make(chan struct{})}
+	f := &filesPoll{triggerPoll: l, source: &l.request.Source, secrets: secrets, listed: make(chan struct{})}
 	done := make(chan error, 1)
-	go func() { done <- f.contained() }()
-	patience := time.NewTimer(listPatience)
-	defer patience.Stop()
-	for listed, late := f.listed, patience.C; ; {
+	go func() { done <- f.runRecovered() }()
+	timer := time.NewTimer(listTimeout)
+	defer timer.Stop()
+	for listed, late := f.listed, timer.C; ; {
 		select {
 		case err := <-done:
 			return err
@@ -58,51 +59,51 @@ func (l *look) forFiles(secrets map[string]string) error {
 	}
 }
 
-// filesLook is the part of a look that touches files, and may hang with their server.
-type filesLook struct {
-	*look
+// filesPoll is the part of a poll that accesses files, and may hang if their server does.
+type filesPoll struct {
+	*triggerPoll
 	source  *state.Source
 	secrets map[string]string
 	listed  chan struct{}
 }
 
-func (f *filesLook) contained() (err error) {
+func (f *filesPoll) runRecovered() (err error) {
 	if bug := panics.Call(f.a.Log, "a look at files", func() { err = f.run() }); bug != nil {
 		return errors.New(bugMessage + bug.Error())
 	}
 	return err
 }
 
-func (f *filesLook) run() error {
+func (f *filesPoll) run() error {
 	listing, err := f.list()
 	if close(f.listed); err != nil {
 		return err
 	}
-	memory, err := f.recall()
+	fileState, err := f.loadState()
 	if err != nil {
 		return err
 	}
-	memory.UpgradedAt = f.ask.UpgradedAt
-	poll := memory.Compare(listing, f.ask.Now, f.a.Values.User.Open)
-	said := wire.Looked{ID: f.ask.ID, Waits: poll.Waits(), Notes: poll.Notes(), AgainMS: poll.Again.Milliseconds()}
+	fileState.UpgradedAt = f.request.UpgradedAt
+	poll := fileState.Compare(listing, f.request.Now, f.a.Values.User.Open)
+	result := wire.PollResult{ID: f.request.ID, Waits: poll.Waits(), Notes: poll.Notes(), AgainMS: poll.Again.Milliseconds()}
 	left, failure := f.runsOf(poll.Ready), poll.Err
-	if said.Held = f.ask.Hold && len(left) > 0; said.Held {
-		left, said.AgainMS = nil, 1
+	if result.Held = f.request.Hold && len(left) > 0; result.Held {
+		left, result.AgainMS = nil, 1
 	}
 	var runs [][]fileArgument
-	for len(left) > 0 && len(runs) == 0 && f.ctx.Err() == nil { // files that cannot be copied hold up no others
-		n := f.share(left)
+	for len(left) > 0 && len(runs) == 0 && f.ctx.Err() == nil { // files that cannot be copied do not block others
+		n := f.runsThisPoll(left)
 		runs, err = f.arguments(left[:n])
 		left, failure = left[n:], cmp.Or(failure, err)
 	}
 	if len(left) > 0 {
-		said.AgainMS = 1
+		result.AgainMS = 1
 	}
-	if failure != nil { // the other files get their runs
-		said.Error = failure.Error()
+	if failure != nil { // the other files still get their runs
+		result.Error = failure.Error()
 	}
 	f.mu.Lock()
-	f.said = said
+	f.pollResult = result
 	f.mu.Unlock()
 	for _, files := range runs {
 		if err := f.start(files); err != nil {
@@ -113,17 +114,17 @@ func (f *filesLook) run() error {
 		}
 	}
 	poll.Finish()
-	return f.remember(memory)
+	return f.saveState(fileState)
 }
 
-func (f *filesLook) list() (*filescan.Listing, error) {
+func (f *filesPoll) list() (*filescan.Listing, error) {
 	listing, err := filescan.NewListing(f.source)
 	if err != nil {
 		return nil, err
 	}
 	for _, text := range f.source.What {
 		p, err := filescan.Parse(text)
-		if err == nil && s3.Is(text) {
+		if err == nil && s3.IsURL(text) {
 			var bucket *s3.Bucket
 			if bucket, _, err = f.bucket(p.Folder); err == nil {
 				err = listing.AddBucket(f.ctx, p, bucket)
@@ -139,8 +140,8 @@ func (f *filesLook) list() (*filescan.Listing, error) {
 }
 
 // bucket returns the bucket and the key of s3://BUCKET/KEY. Polls with the same secrets share it.
-func (f *filesLook) bucket(place string) (*s3.Bucket, string, error) {
-	name, key, err := s3.Split(place)
+func (f *filesPoll) bucket(location string) (*s3.Bucket, string, error) {
+	name, key, err := s3.Split(location)
 	if err != nil {
 		return nil, "", err
 	}
@@ -155,9 +156,9 @@ func (f *filesLook) bucket(place string) (*s3.Bucket, string, error) {
 	return bucket, key, err
 }
 
-func (f *filesLook) recall() (*filescan.Memory, error) {
+func (f *filesPoll) loadState() (*filescan.State, error) {
 	parts := map[string][]byte{}
-	for _, m := range f.ask.Memory {
+	for _, m := range f.request.State {
 		if !filescan.IsPart(m.Name) {
 			continue
 		}
@@ -175,17 +176,17 @@ func (f *filesLook) recall() (*filescan.Memory, error) {
 	return filescan.Load(parts)
 }
 
-func (f *filesLook) remember(memory *filescan.Memory) error {
-	if f.ask.Trial {
+func (f *filesPoll) saveState(fileState *filescan.State) error {
+	if f.request.Trial {
 		return nil
 	}
-	changed, dropped := memory.Changes()
+	changed, dropped := fileState.Changes()
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		value, err := Values{Blobs: f.a.Values.Blobs}.Text(f.ctx, changed[name])
 		if err != nil {
 			return fmt.Errorf("its memory cannot be stored: %w", err)
 		}
-		f.memory = append(f.memory, state.Memory{Name: name, Value: value})
+		f.newState = append(f.newState, state.TriggerStatePart{Name: name, Value: value})
 	}
 	f.dropped = dropped
 	return nil

@@ -10,40 +10,40 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// probe tells the leader the first files that this node sees in the directories of a trigger.
-func (a *Agent) probe(ask *wire.Probe) {
+// probe sends the leader the first files that this node finds in a trigger's directories.
+func (a *Agent) probe(request *wire.Probe) {
 	a.mu.Lock()
 	conn := a.conn
 	a.mu.Unlock()
 	if conn == nil {
 		return
 	}
-	answer := &wire.Probed{ID: ask.ID, Workspace: ask.Workspace, Trigger: ask.Trigger}
-	if _, busy := a.watched.probing.LoadOrStore(ask.Trigger, true); busy {
+	answer := &wire.Probed{ID: request.ID, Workspace: request.Workspace, Trigger: request.Trigger}
+	if _, busy := a.watched.probing.LoadOrStore(request.Trigger, true); busy {
 		answer.Error = "the folder does not answer"
 		conn.Send(&wire.Frame{Probed: answer})
 		return
 	}
 	go func() { // not in a.wg, because a file server that hangs must not keep the node from stopping
 		var err error
-		bug := panics.Call(a.Log, "a probe of trigger "+ask.Trigger, func() { answer.Samples, err = a.samples(ask) })
+		bug := panics.Call(a.Log, "a probe of trigger "+request.Trigger, func() { answer.Samples, err = a.samples(request) })
 		if err = errors.Join(err, bug); err != nil {
 			answer.Samples, answer.Error = nil, err.Error()
 		}
-		a.watched.probing.Delete(ask.Trigger)
+		a.watched.probing.Delete(request.Trigger)
 		conn.Send(&wire.Frame{Probed: answer})
 	}()
 }
 
-func (a *Agent) samples(ask *wire.Probe) (samples [][]string, err error) {
-	for _, text := range slices.DeleteFunc(slices.Clone(ask.Source.What), s3.Is) {
+func (a *Agent) samples(request *wire.Probe) (samples [][]string, err error) {
+	for _, text := range slices.DeleteFunc(slices.Clone(request.Source.What), s3.IsURL) {
 		p, err := filescan.Parse(text)
 		if err != nil {
 			return nil, err
 		}
 		var paths []string
 		if err := a.Values.User.Do(func() (err error) {
-			paths, err = filescan.Sample(a.Ctx, &ask.Source, p)
+			paths, err = filescan.Sample(a.Ctx, &request.Source, p)
 			return err
 		}); err != nil {
 			return nil, err

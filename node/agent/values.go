@@ -14,38 +14,42 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
-// inlineValue is the size in bytes up to which a value is kept in the state, unless the configuration says otherwise. A larger one becomes a blob.
-// AdapterInline is the size for adapters other than ours, as in Coflux 0.11, and MaxInline the largest that can be configured.
+// inlineValue is the default maximum size, in bytes, of a value stored in the state; larger values
+// become blobs. AdapterInline is the size for third-party adapters, as in Coflux 0.11, and
+// MaxInline is the largest that can be configured.
 const (
 	inlineValue   = 4 << 10
 	AdapterInline = 100
 	MaxInline     = 32 << 10
 )
 
-// maxKey and maxExact bound, in bytes, what adapters say about a value beside its JSON.
+// maxKey and maxExact limit, in bytes, the data that adapters send with a value in addition to its
+// JSON.
 const (
 	maxKey   = 64
 	maxExact = 4 << 10
 )
 
-// BlobStore keeps values that are too large for the state; node/storage/blob is one.
+// BlobStore stores values that are too large for the state. node/storage/blob implements it.
 type BlobStore interface {
 	// Put stores a blob on enough nodes before it returns.
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)
-	// Path gives a local read-only file with the content, fetched if need be.
+	// Path returns the path of a local read-only file with the blob's content, fetching it if
+	// necessary.
 	Path(ctx context.Context, key string) (string, error)
-	// Hold keeps blobs from being collected for a while, as Put does; blob.ErrNotFound for one that is nowhere.
+	// Hold protects blobs from garbage collection for a while, as Put does. It returns
+	// blob.ErrNotFound if one of them does not exist.
 	Hold(ctx context.Context, keys []string) error
 }
 
-// Values turns values from the form that Python speaks into that of the state, and back.
+// Values converts values between Python's representation and the state's.
 type Values struct {
 	Blobs  BlobStore
 	Inline int           // bytes; 0 = inlineValue
-	User   *confine.User // with whose rights files of executions are used
+	User   *confine.User // whose permissions are used to access executions' files
 }
 
-// limit is the size in bytes up to which a value is kept in the state.
+// limit returns the maximum size, in bytes, of a value stored in the state.
 func (v Values) limit() int { return cmp.Or(v.Inline, inlineValue) }
 
 // Text stores a JSON text.
@@ -68,7 +72,7 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 	case "file":
 		out, err = v.file(ctx, in.Path)
 	default:
-		return state.Value{Data: []byte("null")}, nil // Coflux 0.11 takes an unknown form for None, too
+		return state.Value{Data: []byte("null")}, nil // Coflux 0.11 also treats an unknown type as None
 	}
 	if err != nil {
 		return state.Value{}, err
@@ -115,7 +119,7 @@ func orNull(data []byte) []byte {
 	return data
 }
 
-// maxMetadata bounds the metadata of a fragment, in bytes.
+// maxMetadata is the maximum size of a fragment's metadata, in bytes.
 const maxMetadata = 4 << 10
 
 // fragment stores the bytes of a fragment as a blob.
@@ -138,7 +142,7 @@ func (v Values) fragment(ctx context.Context, in pyexec.Fragment) (state.Referen
 	return state.Reference{Kind: "fragment", Format: in.Format, BlobKey: key, Size: size, Metadata: in.Metadata}, nil
 }
 
-// reference reads a reference as Python sends it: an array that begins with its kind.
+// reference parses a reference as Python sends it: an array that begins with its kind.
 func (v Values) reference(ctx context.Context, raw json.RawMessage) (state.Reference, error) {
 	if f, ok := pyexec.ParseFragment(raw); ok {
 		return v.fragment(ctx, f)
@@ -162,7 +166,7 @@ func (v Values) reference(ctx context.Context, raw json.RawMessage) (state.Refer
 	case kind == state.KindExecution && len(parts) >= 4:
 		_ = json.Unmarshal(parts[2], &ref.Module) // only the id matters
 		_ = json.Unmarshal(parts[3], &ref.Target)
-	case kind == state.KindAsset && len(parts) >= 5: // the scheduler knows the asset; a log line keeps these fields
+	case kind == state.KindAsset && len(parts) >= 5: // the scheduler has these fields, but a log line needs its own copy
 		_ = json.Unmarshal(parts[2], &ref.Name)
 		_ = json.Unmarshal(parts[3], &ref.Count)
 		_ = json.Unmarshal(parts[4], &ref.Size)
@@ -192,7 +196,7 @@ func (v Values) toPython(ctx context.Context, in *state.Value) (pyexec.Value, er
 
 func (v Values) referenceToPython(ctx context.Context, r state.Reference) (json.RawMessage, error) {
 	if r.Kind != "fragment" {
-		return named(r)
+		return encodeReference(r)
 	}
 	path, err := v.Blobs.Path(ctx, r.BlobKey)
 	if err != nil {
@@ -201,8 +205,8 @@ func (v Values) referenceToPython(ctx context.Context, r state.Reference) (json.
 	return pyexec.Fragment{Format: r.Format, Path: path, Size: r.Size, Metadata: r.Metadata}.Reference()
 }
 
-// named is a reference to an execution, input or asset as Python receives it.
-func named(r state.Reference) (json.RawMessage, error) {
+// encodeReference encodes a reference to an execution, input or asset for Python.
+func encodeReference(r state.Reference) (json.RawMessage, error) {
 	switch r.Kind {
 	case state.KindInput:
 		return json.Marshal([]string{r.Kind, r.ID})
@@ -216,7 +220,8 @@ func named(r state.Reference) (json.RawMessage, error) {
 	return json.Marshal([]string{r.Kind, r.ID, r.Module, r.Target})
 }
 
-// toJournal keeps a value of a log line. References stay arrays, a fragment's with the key of its blob in place of its file.
+// toJournal stores a value of a log line. References remain arrays, and a fragment's has its blob
+// key in place of its file.
 func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value, error) {
 	kept, err := v.toState(ctx, in)
 	if err != nil {
@@ -228,7 +233,7 @@ func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value,
 	}
 	var references []json.RawMessage
 	for _, r := range kept.References {
-		raw, err := named(r)
+		raw, err := encodeReference(r)
 		if r.Kind == "fragment" {
 			raw, err = pyexec.Fragment{Format: r.Format, Path: r.BlobKey, Size: r.Size, Metadata: r.Metadata}.Reference()
 		}
@@ -243,7 +248,7 @@ func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value,
 	return out, err
 }
 
-// resultToState gives a result without a value in the form of the state.
+// resultToState converts a result without a value to a state.Result.
 func resultToState(r pyexec.Result) state.Result {
 	if r.Timeout {
 		return state.Result{Type: state.ResultTimeout}
@@ -255,20 +260,21 @@ func resultToState(r pyexec.Result) state.Result {
 	for _, f := range r.Error.Frames {
 		out.Frames = append(out.Frames, state.Frame(f))
 	}
-	return state.Result{Type: state.ResultError, Error: trim(out)}
+	return state.Result{Type: state.ResultError, Error: truncateError(out)}
 }
 
-// These bound the size of an error in the state.
+// These limit the size of an error in the state.
 const (
 	maxErrorText   = 16 << 10
 	maxErrorFrames = 60
 )
 
-// trim shortens an error that is too large for the state: both ends of the text and of the traceback are kept.
-func trim(e *state.Error) *state.Error {
-	e.Type, e.Message = cut(e.Type, 1<<10), cut(e.Message, maxErrorText)
+// truncateError shortens an error that is too large for the state, keeping both ends of the message
+// and of the traceback.
+func truncateError(e *state.Error) *state.Error {
+	e.Type, e.Message = truncateMiddle(e.Type, 1<<10), truncateMiddle(e.Message, maxErrorText)
 	if len(e.Exact) > maxErrorText {
-		e.Exact = "" // half of it says nothing
+		e.Exact = "" // useless if truncated
 	}
 	if n := len(e.Frames); n > maxErrorFrames {
 		half := maxErrorFrames / 2
@@ -277,19 +283,19 @@ func trim(e *state.Error) *state.Error {
 	}
 	for i := range e.Frames {
 		f := &e.Frames[i]
-		f.File, f.Name, f.Code = cut(f.File, 1<<10), cut(f.Name, 1<<10), cut(f.Code, 1<<10)
+		f.File, f.Name, f.Code = truncateMiddle(f.File, 1<<10), truncateMiddle(f.Name, 1<<10), truncateMiddle(f.Code, 1<<10)
 	}
 	return e
 }
 
-func cut(s string, n int) string {
+func truncateMiddle(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
 	return fmt.Sprintf("%s ... (%d bytes left out) ... %s", s[:n/2], len(s)-n, s[len(s)-n/2:])
 }
 
-// errorToPython gives an error in the form that the callers of the failed execution receive.
+// errorToPython converts an error to the form that the callers of the failed execution receive.
 func errorToPython(e *state.Error) *pyexec.Error {
 	if e == nil {
 		return nil
@@ -301,12 +307,12 @@ func errorToPython(e *state.Error) *pyexec.Error {
 	return out
 }
 
-// outcome gives a result in the form that a waiting function receives.
+// outcome converts a result to the form that a waiting function receives.
 func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error) {
 	out := &pyexec.Outcome{Winner: winner}
 	switch r.Type {
 	case state.ResultValue:
-		value, err := e.give(e.ctx, r.Value)
+		value, err := e.loadValue(e.ctx, r.Value)
 		if err != nil {
 			return nil, err
 		}

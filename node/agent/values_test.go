@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// The vectors that the Python package is tested with survive the state: the same text, the same bytes beside it.
+// The vectors that the Python package is tested with survive the state: the same text, the same
+// bytes beside it.
 func TestVectorsThroughTheState(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")

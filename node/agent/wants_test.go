@@ -38,13 +38,14 @@ func TestPartsOfStreams(t *testing.T) {
 		if fmt.Sprint(got) != c.want {
 			t.Errorf("%+v gives %v, want %s", c.part, got, c.want)
 		}
-		if most := c.part.span(16); most < 1 || most > maxSpan {
-			t.Errorf("%+v: %d items are asked for", c.part, most)
+		if limit := c.part.span(16); limit < 1 || limit > maxSpan {
+			t.Errorf("%+v: %d items are asked for", c.part, limit)
 		}
 	}
 }
 
-// A writer and its readers, without anything between them: none of them stops for ever, and the writer is never further ahead than it may.
+// A writer and its readers, without anything between them: none of them stops forever, and the
+// writer is never further ahead than it may.
 func TestCreditsMoveReadersAndWriters(t *testing.T) {
 	t.Parallel()
 	const items = 20

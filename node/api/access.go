@@ -13,23 +13,24 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// permission is what a route needs: a role, and whether it concerns the whole mesh instead of single workspaces.
+// permission is the access that a route requires: a role, and whether the role must cover the whole
+// mesh rather than individual workspaces.
 type permission struct {
-	role string
-	all  bool
+	role     string
+	meshWide bool
 }
 
 var (
-	permOpen     = permission{"none", false}
-	permSuper    = permission{"super", true} // the super token alone
-	permRead     = permission{scheduler.RoleRead, false}
-	permDesk     = permission{scheduler.RoleDesk, false} // the only one that the roles of the desk have
-	permSubmit   = permission{scheduler.RoleSubmit, false}
-	permWorker   = permission{scheduler.RoleWorker, false}
-	permOperate  = permission{scheduler.RoleOperate, false}
-	permAdmin    = permission{scheduler.RoleAdmin, false}
-	permOperates = permission{scheduler.RoleOperate, true}
-	permAdmins   = permission{scheduler.RoleAdmin, true}
+	permOpen        = permission{"none", false}
+	permSuper       = permission{"super", true} // only the super token
+	permRead        = permission{scheduler.RoleRead, false}
+	permDesk        = permission{scheduler.RoleDesk, false} // the only permission of the desk roles
+	permSubmit      = permission{scheduler.RoleSubmit, false}
+	permWorker      = permission{scheduler.RoleWorker, false}
+	permOperate     = permission{scheduler.RoleOperate, false}
+	permAdmin       = permission{scheduler.RoleAdmin, false}
+	permOperateMesh = permission{scheduler.RoleOperate, true}
+	permAdminMesh   = permission{scheduler.RoleAdmin, true}
 )
 
 type (
@@ -37,7 +38,8 @@ type (
 	forwardedKey struct{}
 )
 
-// PrincipalOf gives the client that makes the request of a context. Without one, it may do nothing.
+// PrincipalOf returns the authenticated client stored in ctx. If there is none, it returns a
+// principal with no permissions.
 func PrincipalOf(ctx context.Context) scheduler.Principal {
 	p, ok := ctx.Value(principalKey{}).(scheduler.Principal)
 	if !ok {
@@ -46,8 +48,9 @@ func PrincipalOf(ctx context.Context) scheduler.Principal {
 	return p
 }
 
-// Forwarded marks a request that another node of the mesh has passed on. A token that it bears is
-// checked again. Without a token it is let in only if the other node says that it asks for none.
+// Forwarded marks a request as forwarded by another node of the mesh. Its token, if any, is checked
+// again. A request without a token is admitted only if the forwarding node declares that it
+// requires none.
 func Forwarded(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), forwardedKey{}, true))
 }
@@ -57,12 +60,13 @@ func forwarded(r *http.Request) bool {
 	return marked
 }
 
-// allow gives the request with its principal, if that may use a route.
-func (s *Server) allow(r *http.Request, needs permission) (*http.Request, error) {
+// authorize checks that the caller has the required permission, and returns the request with the
+// caller's principal in its context.
+func (s *Server) authorize(r *http.Request, needs permission) (*http.Request, error) {
 	if needs == permOpen {
 		return r, nil
 	}
-	if needs == permSuper && !s.super(s.bearer(r)) {
+	if needs == permSuper && !s.isSuperToken(s.bearer(r)) {
 		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "only the super token allows this",
 			Hint: "send it as Authorization: Bearer TOKEN; a node knows it by --super-token-hash"}
 	}
@@ -70,11 +74,11 @@ func (s *Server) allow(r *http.Request, needs permission) (*http.Request, error)
 	if err != nil {
 		return nil, err
 	}
-	noteOf(r).by(by)
+	auditRecordOf(r).setPrincipal(by)
 	if needs != permSuper {
 		err = by.Lacks(needs.role)
 	}
-	if err == nil && needs.all && !by.SeesAll("") {
+	if err == nil && needs.meshWide && !by.SeesAll("") {
 		err = by.Outside("the whole mesh")
 	}
 	if err != nil {
@@ -83,21 +87,22 @@ func (s *Server) allow(r *http.Request, needs permission) (*http.Request, error)
 	return r.WithContext(context.WithValue(r.Context(), principalKey{}, by)), nil
 }
 
-// authenticate finds out which client makes a request. A token that gives no access is refused, also where none is needed.
+// authenticate identifies the client that makes a request. An invalid token is refused even if no
+// token is required.
 func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err error) {
 	text := s.bearer(r)
-	open := !s.NeedsToken || forwarded(r) && r.Header.Get(withoutToken) != ""
+	open := !s.NeedsToken || forwarded(r) && r.Header.Get(anonymousHeader) != ""
 	switch {
 	case text == "" && r.Header.Get("Authorization") == "" && open:
 		return scheduler.Unlimited("anonymous"), nil
 	case text == "":
 		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators make tokens with 'coflux tokens create', and the first one on a node, with 'coflux-node admin-token'"}
-	case s.super(text):
+	case s.isSuperToken(text):
 		return scheduler.Unlimited("the super token"), nil
-	case openid.Is(text):
-		return s.vouched(r, text)
+	case openid.IsJWT(text):
+		return s.authenticateOpenID(r, text)
 	}
-	text, visitor, _ := strings.Cut(text, visitorMark)
+	text, visitor, _ := strings.Cut(text, visitorSeparator)
 	token, err := trust.ParseToken(trust.APIPrefix, text)
 	if err != nil {
 		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy it again as a whole"}
@@ -107,11 +112,11 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 		by.Signed = true
 		return by, nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	var row *state.Token
-	var now int64                               // of the mesh, which may be ahead of this machine's clock
-	for _, stale := range []bool{true, false} { // it may have been made a moment ago, at another node
+	var now int64                               // mesh time; may be ahead of the local clock
+	for _, stale := range []bool{true, false} { // the token may have just been created on another node
 		reading, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return by, err
@@ -123,23 +128,23 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	}
 	if row == nil || !row.Valid(max(now, time.Now().UnixMilli())) {
 		if row != nil {
-			noteOf(r).by(scheduler.Holder(row))
+			auditRecordOf(r).setPrincipal(scheduler.Holder(row))
 		}
 		return by, scheduler.Unauthorized(row)
 	}
 	if by = scheduler.Holder(row); by.IsLink() {
-		if by.Visitor = visitor; visitor == "" { // all who did that would be one person
-			noteOf(r).by(by)
-			return scheduler.Principal{}, onlyALink()
+		if by.Visitor = visitor; visitor == "" { // all such callers would share one identity
+			auditRecordOf(r).setPrincipal(by)
+			return scheduler.Principal{}, linkTokenError()
 		}
 	}
 	return by, nil
 }
 
-// whileValid calls end when the token of a principal stops to give access, until ctx ends.
-func (s *Server) whileValid(ctx context.Context, by scheduler.Principal, end func()) {
+// watchToken calls end when the principal's token stops granting access. It runs until ctx is done.
+func (s *Server) watchToken(ctx context.Context, by scheduler.Principal, end func()) {
 	for ctx.Err() == nil {
-		wait, cancel := context.WithTimeout(ctx, relook)
+		wait, cancel := context.WithTimeout(ctx, recheckInterval)
 		reading, err := s.State.Read(wait, true)
 		if err != nil {
 			<-wait.Done()
@@ -156,9 +161,10 @@ func (s *Server) whileValid(ctx context.Context, by scheduler.Principal, end fun
 	}
 }
 
-// whileSigned does the same for a token that is recognised by its signature. It ends at its time, and with the secret of the mesh.
-func (s *Server) whileSigned(ctx context.Context, text string, end func()) {
-	ticker := time.NewTicker(relook)
+// watchSignedToken is like watchToken for a token that is verified by its signature. Such a token
+// becomes invalid when it expires or the mesh secret changes.
+func (s *Server) watchSignedToken(ctx context.Context, text string, end func()) {
+	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
 		if token, err := trust.ParseToken(trust.APIPrefix, text); err != nil || !s.Signed(token) {
@@ -173,32 +179,34 @@ func (s *Server) whileSigned(ctx context.Context, text string, end func()) {
 	}
 }
 
-// scope is what a request may see: one project, and of that the workspaces of its principal.
+// scope is what a request may access: one project and, within it, the workspaces of the principal.
 type scope struct {
 	project string
 	by      scheduler.Principal
 }
 
-// scope is that of a request.
+// scope returns the scope of a request.
 func (s *Server) scope(r *http.Request) (scope, error) {
 	project, err := s.project(r)
 	return scope{project, PrincipalOf(r.Context())}, err
 }
 
-// workspace gives a workspace, archived or not; not_found for one of another project.
+// workspace returns a workspace, even an archived one. It returns a not_found error for a workspace
+// of another project.
 func (c scope) workspace(v *state.View, id string) (*state.Workspace, error) {
 	w := v.Workspace(id)
 	if w == nil || w.Project != c.project {
 		return nil, notFound("workspace", id)
 	}
-	if !c.by.Sees(w.Project, w.Name) { // its name is hidden, too
+	if !c.by.Sees(w.Project, w.Name) { // do not reveal its name either
 		return w, c.by.Outside("the one with the id " + id)
 	}
 	return w, nil
 }
 
-// run refuses a run of a workspace that the request may not see, from whatever workspace it is looked at. What is not known, or is
-// another project's, does not exist: the caller says so.
+// run refuses a run whose workspace is outside the scope, regardless of the workspace from which
+// the run is viewed. It returns nil for a run that is unknown or belongs to another project; the
+// caller reports those as not found.
 func (c scope) run(v *state.View, id string) error {
 	if w := v.Workspace(v.WorkspaceOf(id)); w != nil && w.Project == c.project && !c.by.Sees(w.Project, w.Name) {
 		return c.by.Outside("that of the run " + id)
@@ -206,7 +214,7 @@ func (c scope) run(v *state.View, id string) error {
 	return nil
 }
 
-// input gives an input of the project, not_found for any other.
+// input returns an input of the project, or a not_found error for any other.
 func (c scope) input(v *state.View, id string) (*state.Input, error) {
 	if parsed, ok := state.ParseInputID(id); ok {
 		if in := v.Input(parsed); in != nil && v.Project(in.Workspace) == c.project {
@@ -217,7 +225,7 @@ func (c scope) input(v *state.View, id string) (*state.Input, error) {
 	return nil, notFound("input", id)
 }
 
-// asset gives an asset that executions of the project have made, not_found for any other.
+// asset returns an asset created by executions of the project, or a not_found error for any other.
 func (c scope) asset(v *state.View, id string) (*state.Asset, error) {
 	a := v.Asset(id)
 	if a == nil || !a.In(c.project) {

@@ -19,8 +19,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// everywhere are the routes that are about no workspace, beside those for the whole mesh: a token of any workspace may use them, and sees
-// nothing of other workspaces.
+// everywhere are the routes that are about no workspace, beside those for the whole mesh: a token
+// of any workspace may use them, and sees nothing of other workspaces.
 var everywhere = []string{
 	"GET /api/discover", "GET /api/nodes", "GET /topics/workspaces", "GET /api/history", "POST /api/create_token", "GET /topics/tokens",
 	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // a blob belongs to those who know the hash of its content
@@ -72,13 +72,14 @@ func (c caller) want(to route) int {
 		return 403
 	case c.role == "":
 		return 401
-	case !scheduler.Principal{Role: c.role}.Allows(to.needs.role), c.elsewhere && (to.needs.all || !anywhere):
+	case !scheduler.Principal{Role: c.role}.Allows(to.needs.role), c.elsewhere && (to.needs.meshWide || !anywhere):
 		return 403
 	}
 	return 0
 }
 
-// TestAccess asks every route as every kind of caller, at the leader and at a node that passes the request on.
+// TestAccess asks every route as every kind of caller, at the leader and at a node that passes the
+// request on.
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
@@ -114,7 +115,8 @@ func TestAccess(t *testing.T) {
 	}
 }
 
-// twoNodes are the leader, which has the state of m, and a node that has nothing yet and passes requests on.
+// twoNodes are the leader, which has the state of m, and a node that has nothing yet and passes
+// requests on.
 func twoNodes(m *memory, open *Server) (leader, late *Server) {
 	c := open.Config
 	c.NeedsToken = true
@@ -124,8 +126,9 @@ func twoNodes(m *memory, open *Server) (leader, late *Server) {
 	return leader, follower.serve(c)
 }
 
-// TestOtherWorkspacesStayHidden asks each route for things of another workspace, or of some here and some there, with a token that is for one
-// workspace. What only the other workspace has must not be in an answer, unless the request has named it.
+// TestOtherWorkspacesStayHidden asks each route for things of another workspace, or of some here
+// and some there, with a token that is for one workspace. What only the other workspace has must
+// not be in an answer, unless the request has named it.
 func TestOtherWorkspacesStayHidden(t *testing.T) {
 	t.Parallel()
 	var seen atomic.Int32
@@ -168,7 +171,7 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 	}
 }
 
-// listen gives all that is answered within a second.
+// listen returns all that is answered within a second.
 func listen(s *Server, q question, token string, live bool) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -185,7 +188,8 @@ func listen(s *Server, q question, token string, live bool) string {
 	return fmt.Sprint(w.Code, w.Header(), w.Body)
 }
 
-// TestAccessWithoutNeed: on loopback a client needs no token, but a wrong one is refused, and a right one limits its holder.
+// TestAccessWithoutNeed: on loopback a client needs no token, but a wrong one is refused, and a
+// right one limits its holder.
 func TestAccessWithoutNeed(t *testing.T) {
 	t.Parallel()
 	m, s, w, _ := asking(t)
@@ -257,7 +261,8 @@ func TestTokensOverHTTP(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/api/discover", "", as(made.Token)...), 401, "unauthorized", nil)
 }
 
-// TestLogsOfOtherWorkspaces: steps of a run may have been repeated in a workspace that the token is not for.
+// TestLogsOfOtherWorkspaces: steps of a run may have been repeated in a workspace that the token is
+// not for.
 func TestLogsOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
 	m, s, w, run := asking(t)
@@ -286,7 +291,8 @@ func TestSignedToken(t *testing.T) {
 	}
 }
 
-// TestLogin: a browser that has logged in needs no header, also where its request is passed on; its page cannot read the token.
+// TestLogin: a browser that has logged in needs no header, also where its request is passed on; its
+// page cannot read the token.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
@@ -355,7 +361,8 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	})
 }
 
-// TestStreamsEndWithTheirSignature: the token of a node's administrator ends at its time, or when the mesh gets a new secret.
+// TestStreamsEndWithTheirSignature: the token of a node's administrator ends at its time, or when
+// the mesh gets a new secret.
 func TestStreamsEndWithTheirSignature(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -379,7 +386,7 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 				if tt.rotated {
 					key.Store("another")
 				}
-				if code := <-ended; code != 200 || time.Since(began) > time.Minute+relook {
+				if code := <-ended; code != 200 || time.Since(began) > time.Minute+recheckInterval {
 					t.Errorf("it ended with %d after %s", code, time.Since(began))
 				}
 			})

@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// alerts lists those of a workspace, and those of all workspaces if the caller sees them.
+// alerts lists the alerts of a workspace, plus the mesh-wide alerts if the caller may see all
+// workspaces.
 func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert, error) {
 	id := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, id)
@@ -26,12 +27,12 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert
 			continue
 		}
 		docs = append(docs, apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
-			To: s.shownAddress(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.Trouble)})
+			To: s.displayAddress(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError)})
 	}
 	return docs, nil
 }
 
-func (s *Server) shownAddress(a *state.Alert) string {
+func (s *Server) displayAddress(a *state.Alert) string {
 	if a.Calls != "" {
 		return "workflow:" + a.Calls
 	}
@@ -46,7 +47,7 @@ func (s *Server) shownAddress(a *state.Alert) string {
 	return address.String()
 }
 
-// AlertSecret names the address of an alert among the things that are encrypted.
+// AlertSecret returns the name under which the address of an alert is encrypted.
 func AlertSecret(name string) string { return "alert " + name }
 
 func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateAlertRequest) error {
@@ -65,7 +66,7 @@ func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.O
 		return err
 	}
 	return s.changeAlert(r, q.Workspace, func() error {
-		if err := s.checkWatched(r.Context(), q.Workspace, q.Workflow); err != nil {
+		if err := s.checkAlertWorkflow(r.Context(), q.Workspace, q.Workflow); err != nil {
 			return err
 		}
 		_, err := s.decideOnce(w, r, q, &q.RequestID)
@@ -73,8 +74,9 @@ func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.O
 	})
 }
 
-// checkWatched refuses an alert about one workflow of a workspace that is not registered there: it would never tell anything.
-func (s *Server) checkWatched(ctx context.Context, workspace, workflow string) error {
+// checkAlertWorkflow refuses an alert for a single workflow that is not registered in the
+// workspace, because the alert would never fire.
+func (s *Server) checkAlertWorkflow(ctx context.Context, workspace, workflow string) error {
 	module, target, one := strings.Cut(workflow, "/")
 	if workspace == "" || !one {
 		return nil
@@ -94,13 +96,15 @@ func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request, req *apityp
 	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideFor(w, r, q); return err })
 }
 
-// maxTest is the longest that test_alert waits, in milliseconds. A delivery is given up sooner.
-const maxTest = 25_000
+// maxTestWaitMs is the longest that test_alert waits, in milliseconds. A delivery attempt times out
+// sooner.
+const maxTestWaitMs = 25_000
 
-// testAlert answers when the test was delivered or could not be, or when the time is up.
+// testAlert responds once the test notification has been delivered or has failed, or when the
+// timeout expires.
 func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.TestAlertRequest) (*apitype.Tested, error) {
 	q := &scheduler.TestAlert{Workspace: req.WorkspaceID, Name: req.Name}
-	timeout := min(req.TimeoutMs, maxTest)
+	timeout := min(req.TimeoutMs, maxTestWaitMs)
 	if err := s.checkAlertScope(r, q.Workspace); err != nil {
 		return nil, err
 	}
@@ -109,33 +113,34 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.
 		return nil, err
 	}
 	var doc apitype.Tested
-	if answer.Notice != "" && timeout > 0 { // leaders of earlier builds do not name the notice
-		doc = s.awaitNotice(r, answer.Notice, time.Duration(timeout)*time.Millisecond)
+	if answer.Notice != "" && timeout > 0 { // older leaders do not return the notification id
+		doc = s.awaitNotification(r, answer.Notice, time.Duration(timeout)*time.Millisecond)
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	return &doc, nil
 }
 
-// awaitNotice waits for the first attempt to deliver a notice. It gives no error, after which a client would have another test sent.
-func (s *Server) awaitNotice(r *http.Request, id string, timeout time.Duration) (doc apitype.Tested) {
-	ctx, done, err := s.lasting(r)
+// awaitNotification waits for the first delivery attempt of a notification. It returns no error,
+// because an error would make the client send another test.
+func (s *Server) awaitNotification(r *http.Request, id string, timeout time.Duration) (doc apitype.Tested) {
+	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return doc
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false) // has the notice, or is newer than its delivery
+	reading, err := s.State.Read(ctx, false) // contains the notification, unless already delivered
 	if err != nil {
 		return doc
 	}
-	_, _, _ = s.until(ctx, reading.View, func(v *state.View) (bool, error) {
-		n := v.Notice(id)
+	_, _, _ = s.waitUntil(ctx, reading.View, func(v *state.View) (bool, error) {
+		n := v.Notification(id)
 		switch {
 		case n == nil:
 			doc.Delivered = true
-		case n.Trouble != "":
-			doc.Trouble = &n.Trouble
+		case n.LastError != "":
+			doc.Trouble = &n.LastError
 		case v.Paused():
 			doc.Trouble = apitype.OrNil("no notices are sent before 'coflux resume', because the mesh was restored or recovered")
 		}
@@ -151,12 +156,13 @@ func (s *Server) changeAlert(r *http.Request, workspace string, change func() er
 	return change()
 }
 
-// checkAlertScope refuses a workspace that is not there. Without one, an alert is about all of them.
+// checkAlertScope refuses a workspace that does not exist. An alert without a workspace covers all
+// workspaces.
 func (s *Server) checkAlertScope(r *http.Request, workspace string) error {
 	if workspace == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	return s.checkWorkspace(ctx, r, workspace)
 }

@@ -43,13 +43,13 @@ func TestATestOfAnAlertTellsItsOutcome(t *testing.T) {
 	m := newMemory(t)
 	s, _ := m.server(nil)
 	m.must(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: []byte("x")})
-	for trouble, want := range map[string]string{"": `{"delivered":true,"trouble":null}`, "it answered 500": `{"delivered":false,"trouble":"it answered 500"}`} {
+	for problem, want := range map[string]string{"": `{"delivered":true,"trouble":null}`, "it answered 500": `{"delivered":false,"trouble":"it answered 500"}`} {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			for settled := false; !settled; time.Sleep(time.Millisecond) {
-				for n := range m.store.View().Notices() {
-					m.must(&scheduler.SettleNotice{ID: n.ID, Trouble: trouble})
+				for n := range m.store.View().Notifications() {
+					m.must(&scheduler.SettleNotification{ID: n.ID, Trouble: problem})
 					settled = true
 				}
 			}
@@ -58,8 +58,8 @@ func TestATestOfAnAlertTellsItsOutcome(t *testing.T) {
 			t.Errorf("%d %s, want %s", res.Code, res.Body, want)
 		}
 		<-done
-		for n := range m.store.View().Notices() {
-			m.must(&scheduler.SettleNotice{ID: n.ID})
+		for n := range m.store.View().Notifications() {
+			m.must(&scheduler.SettleNotification{ID: n.ID})
 		}
 	}
 	checkRefusal(t, ask(s, "POST", "/api/test_alert", `{"name":"typo","timeoutMs":20000}`), 404, "not_found", nil)

@@ -34,7 +34,8 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 	return nil, nil
 }
 
-// store makes the value of an argument. Its blobs must exist, and are kept until the run refers to them.
+// store converts an argument to a stored value. Its blobs must exist, and are held until the run
+// refers to them.
 func (s *Server) store(ctx context.Context, a bind.Argument) (state.Value, error) {
 	v := a.Extra
 	var blobs []string

@@ -30,7 +30,8 @@ func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	}
 }
 
-// A submission as a command line sends it: the workspace by its name, and arguments as they were typed.
+// A submission as a command line sends it: the workspace by its name, and arguments as they were
+// typed.
 func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

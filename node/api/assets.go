@@ -11,14 +11,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 )
 
-// assetReference names an asset in a value, or among what an execution looked at.
+// assetReference refers to an asset in a value or among the dependencies of an execution.
 type assetReference struct {
 	Type    string               `json:"type"`
 	AssetID string               `json:"assetId"`
 	Asset   apitype.AssetSummary `json:"asset"`
 }
 
-// logAsset names an asset in a log line.
+// logAsset refers to an asset in a log line.
 type logAsset struct {
 	Type       string  `json:"type"`
 	AssetID    string  `json:"assetId"`
@@ -27,7 +27,8 @@ type logAsset struct {
 	TotalSize  int64   `json:"totalSize"`
 }
 
-// newAssetReference names an asset; what the reference says of it is shown where the asset is not known.
+// newAssetReference returns the document for an asset reference. If the asset is unknown, it uses
+// the details stored in ref.
 func newAssetReference(v *state.View, ref state.Reference) assetReference {
 	doc := assetReference{state.KindAsset, ref.ID, apitype.AssetSummary{Name: apitype.OrNil(ref.Name), TotalCount: ref.Count, TotalSize: ref.Size}}
 	a := v.Asset(ref.ID)
@@ -48,7 +49,7 @@ func metadataOf(text []byte) json.RawMessage {
 	return rawJSON(text)
 }
 
-// assetsOf are those that an execution has made.
+// assetsOf returns the assets that an execution created.
 func assetsOf(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummary {
 	docs := map[string]apitype.AssetSummary{}
 	for p := range v.PersistedBy(e) {
@@ -57,7 +58,7 @@ func assetsOf(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummar
 	return docs
 }
 
-// asset shows one.
+// asset serves a single asset.
 func (s *Server) asset(w http.ResponseWriter, r *http.Request) (*apitype.Asset, error) {
 	sees, err := s.scope(r)
 	if err != nil {

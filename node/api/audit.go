@@ -15,45 +15,48 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// unaudited are the requests that are neither GET nor HEAD and change nothing that a person decides about: questions, and the data that
-// executions produce.
+// unaudited lists the routes other than GET and HEAD that are not audited, because they change
+// nothing that a user controls: queries, and data produced by executions.
 var unaudited = map[string]bool{
 	"POST /api/get_input": true, "POST /api/await_runs": true, "POST /api/hold_blobs": true, "PUT /blobs/{key...}": true,
 	"POST /logs": true, "POST /metrics": true,
 }
 
-// audited are the GET requests that are noted all the same: a worker adds a machine that runs code, a backup takes everything away, and the
-// third one completes a login with a provider.
+// audited lists the GET routes that are audited anyway: a worker adds a machine that runs code, a
+// backup exports all data, and the third route completes a login with a provider.
 var audited = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, "GET /login/done": true}
 
-// denials are the codes of refusals that are noted for all requests: the client was not entitled to ask.
+// denials lists the error codes that are audited forevery request, because they mean that access
+// was denied.
 var denials = map[string]bool{
 	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,
 }
 
-// subjects are the fields of bodies that say what a request is about.
+// subjects lists the body fields that identify what a request acts on.
 var subjects = []string{"requestId", "workspaceId", "runId", "stepId", "executionId", "inputId", "sessionId", "assetId", "nodeId", "externalId",
 	"name", "module", "moduleName", "target", "role"}
 
-// errorCode is the header by which a node that answers for another one tells the code of a refusal.
-const errorCode = "Coflux-Error"
+// errorCodeHeader carries the error code of a forwarded request back to the forwarding node.
+const errorCodeHeader = "Coflux-Error"
 
-type noteKey struct{}
+type auditRecordKey struct{}
 
-// note is what is known of a request that is being answered. Only the goroutine of the request uses it. All methods of nil do nothing.
-type note struct {
+// auditRecord collects the audit entry of a request in progress. Only the request's goroutine uses
+// it. All methods are no-ops on a nil receiver.
+type auditRecord struct {
 	audit.Entry
-	route string // of the table, "" = none
+	route string // from the route table; "" if none
 	done  bool
 }
 
-func noteOf(r *http.Request) *note {
-	n, _ := r.Context().Value(noteKey{}).(*note)
+func auditRecordOf(r *http.Request) *auditRecord {
+	n, _ := r.Context().Value(auditRecordKey{}).(*auditRecord)
 	return n
 }
 
-// noted has each request noted once, by the node that the client speaks to.
-func (s *Server) noted(next http.Handler) http.Handler {
+// withAudit wraps next so that each request is audited once, by the node that the client is
+// connected to.
+func (s *Server) withAudit(next http.Handler) http.Handler {
 	if s.Audit == nil {
 		return next
 	}
@@ -66,19 +69,19 @@ func (s *Server) noted(next http.Handler) http.Handler {
 		if err != nil {
 			from = r.RemoteAddr
 		}
-		n := &note{Entry: audit.Entry{Who: "nobody", From: from, Request: r.Method + " " + cutPath(r.URL.Path), Outcome: audit.Allowed, About: map[string]string{}}}
-		defer s.write(n) // also when the connection is cut by a panic
-		inner := r.WithContext(context.WithValue(r.Context(), noteKey{}, n))
+		n := &auditRecord{Entry: audit.Entry{Who: "nobody", From: from, Request: r.Method + " " + truncatePath(r.URL.Path), Outcome: audit.Allowed, About: map[string]string{}}}
+		defer s.writeAudit(n) // also runs if a panic aborts the connection
+		inner := r.WithContext(context.WithValue(r.Context(), auditRecordKey{}, n))
 		next.ServeHTTP(w, inner)
-		r.Pattern = inner.Pattern // the mux has set it in the copy, and callers read it from r
+		r.Pattern = inner.Pattern // the mux set it on the copy, but callers read it from r
 	})
 }
 
-// cutPath bounds what a client can have written down.
-func cutPath(path string) string { return strings.ToValidUTF8(path[:min(len(path), 200)], "") }
+// truncatePath limits how much a client can write to the audit log.
+func truncatePath(path string) string { return strings.ToValidUTF8(path[:min(len(path), 200)], "") }
 
-// write writes a note, if the request is one that counts.
-func (s *Server) write(n *note) {
+// writeAudit appends the record to the audit log if the request is subject to auditing.
+func (s *Server) writeAudit(n *auditRecord) {
 	if n == nil || n.done {
 		return
 	}
@@ -94,53 +97,53 @@ func (s *Server) write(n *note) {
 	}
 }
 
-// takes notes the route.
-func (n *note) takes(to route) {
+// setRoute records the matched route.
+func (n *auditRecord) setRoute(to route) {
 	if n != nil {
 		n.route = to.name()
 		n.Request = n.route
 	}
 }
 
-// by notes which client asks.
-func (n *note) by(p scheduler.Principal) {
+// setPrincipal records the caller.
+func (n *auditRecord) setPrincipal(p scheduler.Principal) {
 	if n != nil {
 		n.Who, n.Token, n.Role = cmp.Or(p.Name, p.Token), p.Token, p.Role
 	}
 }
 
-// refused notes the code of an error.
-func (n *note) refused(code string) {
+// setErrorCode records an error code as the outcome.
+func (n *auditRecord) setErrorCode(code string) {
 	if n != nil && code != "" {
 		n.Outcome = code
 	}
 }
 
-// about notes a subject.
-func (n *note) about(name, value string) {
+// addSubject records a subject of the request.
+func (n *auditRecord) addSubject(name, value string) {
 	if n != nil && value != "" && fields.PlainText.MatchString(value) {
 		n.About[name] = value
 	}
 }
 
-// read notes what a body says it is about.
-func (n *note) read(b *fields.Object) {
+// addBodySubjects records the subjects named in a request body.
+func (n *auditRecord) addBodySubjects(b *fields.Object) {
 	for _, name := range subjects {
 		var text string
 		if n != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &text) == nil {
-			n.about(name, text)
+			n.addSubject(name, text)
 		}
 	}
 }
 
-// answered notes what was made, or found.
-func (n *note) answered(a scheduler.Answer) {
-	n.about("runId", a.RunID)
-	n.about("executionId", a.ExecutionID)
-	n.about("workspaceId", a.WorkspaceID)
+// addAnswerSubjects records the ids of what the request created or found.
+func (n *auditRecord) addAnswerSubjects(a scheduler.Answer) {
+	n.addSubject("runId", a.RunID)
+	n.addSubject("executionId", a.ExecutionID)
+	n.addSubject("workspaceId", a.WorkspaceID)
 }
 
-// auditLog gives what the nodes have noted, the oldest first.
+// auditLog serves the audit entries of all nodes, oldest first.
 func (s *Server) auditLog(w http.ResponseWriter, r *http.Request, params *apitype.AuditQuery) (*apitype.Audit, error) {
 	entries, missing := s.Nodes.AuditLog(r.Context(), audit.Query{Since: params.Since, Who: params.Who, Limit: int(params.Limit)})
 	doc := apitype.Audit{Entries: []apitype.AuditEntry{}, Missing: append([]string{}, missing...)}

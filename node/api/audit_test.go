@@ -22,7 +22,7 @@ func openAudit(t *testing.T) *audit.Log {
 	return l
 }
 
-// noted gives what a log has, a line each, without times and ids.
+// noted returns what a log has, a line each, without times and ids.
 func noted(t *testing.T, l *audit.Log) (lines []string) {
 	t.Helper()
 	entries, err := l.Read(audit.Query{Limit: 1000})
@@ -39,7 +39,8 @@ func noted(t *testing.T, l *audit.Log) (lines []string) {
 	return lines
 }
 
-// Each change and each refusal is noted once, by the node that the client spoke to, also if another node answers.
+// Each change and each refusal is noted once, by the node that the client spoke to, also if another
+// node answers.
 func TestAudit(t *testing.T) {
 	t.Parallel()
 	m, open, w, run := asking(t)

@@ -11,24 +11,28 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// awaitedRun is how a run stands.
+// awaitedRun is the status of a run.
 type awaitedRun struct {
 	Status string `json:"status"` // as in the list of runs, or "missing"
-	Result any    `json:"result"` // nil until it has its outcome
-	// ExecutionID is the latest attempt of its root, which can be cancelled, while there is no outcome.
+	Result any    `json:"result"` // nil until the run has an outcome
+	// ExecutionID is the latest attempt of the root step, which can be cancelled. It is set only
+	// while there is no outcome.
 	ExecutionID string `json:"executionId,omitempty"`
-	// Exact is what Python needs beside the value or error to make the object that there was; Where says which step raised the error.
+	// Exact is what Python needs, besides the value or error, to reconstruct the original object.
+	// Where identifies the step that raised the error.
 	Exact string `json:"exact,omitempty"`
 	Where string `json:"where,omitempty"`
-	// Reasons say why executions that the run waits for cannot begin, or why the run is missing.
+	// Reasons explain why executions that the run waits for cannot start, or why the run is
+	// missing.
 	Reasons []string `json:"reasons,omitempty"`
 }
 
-// maxAwaited is the number of runs that one request waits for.
+// maxAwaited is the maximum number of runs that one request can wait for.
 const maxAwaited = 1000
 
-// awaitRuns answers as soon as one of the runs is over or missing, with all that are. If none is when the time is up, it tells how each
-// stands. So a client waits for any number of runs with one request.
+// awaitRuns responds as soon as any of the runs is finished or missing, and lists all that are. If
+// none is when the timeout expires, it reports the status of each. This lets a client wait for any
+// number of runs with one request.
 func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitRunsRequest) (*awaitedRunsDoc, error) {
 	workspace, ids := req.WorkspaceID, req.RunIDs
 	if len(ids) == 0 || len(ids) > maxAwaited {
@@ -56,16 +60,16 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Obj
 		return nil, err
 	}
 	if len(runs) == 0 {
-		standing(v, workspace, ids, runs)
+		addPendingRuns(v, workspace, ids, runs)
 	}
 	return &awaitedRunsDoc{runs}, nil
 }
 
-// standing adds how runs stand that have no outcome.
-func standing(v *state.View, workspace string, ids []string, to map[string]awaitedRun) {
+// addPendingRuns adds the status of runs that have no outcome yet.
+func addPendingRuns(v *state.View, workspace string, ids []string, to map[string]awaitedRun) {
 	reasons := newReasons(v)
 	for _, id := range ids {
-		run, ok := seeRun(v, workspace, id)
+		run, ok := findVisibleRun(v, workspace, id)
 		if !ok {
 			continue
 		}

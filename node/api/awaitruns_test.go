@@ -99,7 +99,8 @@ func TestArgumentsFromPython(t *testing.T) {
 	}
 }
 
-// TestNamedArgumentsNeedADefinition: even none of them, so that a client learns at once that a workflow does not exist.
+// TestNamedArgumentsNeedADefinition: even none of them, so that a client learns at once that a
+// workflow does not exist.
 func TestNamedArgumentsNeedADefinition(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

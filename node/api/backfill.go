@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// bindEach reads the values of a backfill, and checks that the workflow takes each of them. The first one stays among the arguments.
+// bindEach parses the values of a backfill and checks that the workflow accepts each of them. The
+// first value is left in the submission's arguments.
 func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
 	var in apitype.BackfillOptions
 	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {

@@ -17,28 +17,29 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	if (q.Base == "") != (q.Without == "") || len(q.Base) > fields.MaxName || len(q.BaseName) > fields.MaxName {
 		return invalid("base", "invalid", "parameters base and without come together: the id of a backup, and what it has")
 	}
-	begun := &begunWriter{ResponseWriter: w, control: http.NewResponseController(w)}
+	begun := &backupWriter{ResponseWriter: w, control: http.NewResponseController(w)}
 	err := s.Backup(r.Context(), begun, q)
-	if err != nil && begun.begun {
+	if err != nil && begun.started {
 		s.Logger.Warn("a backup was not completed", "error", err)
-		panic(http.ErrAbortHandler) // the client must not take it for the whole; it would not anyway
+		panic(http.ErrAbortHandler) // signal truncation, which the client would also detect itself
 	}
 	return err
 }
 
-// begunWriter writes a reply that may take as long as it likes while it moves, and knows whether it has begun.
-type begunWriter struct {
+// backupWriter writes a response with an idle timeout but no overall deadline, and records whether
+// writing has started.
+type backupWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
-	begun   bool
+	started bool
 }
 
-func (w *begunWriter) Write(p []byte) (int, error) {
-	if !w.begun {
-		w.begun = true
+func (w *backupWriter) Write(p []byte) (int, error) {
+	if !w.started {
+		w.started = true
 		w.Header().Set("Content-Type", "application/zstd")
 		w.WriteHeader(http.StatusOK)
 	}
-	m := movingWriter{w.ResponseWriter, w.control}
+	m := idleTimeoutWriter{w.ResponseWriter, w.control}
 	return m.Write(p)
 }

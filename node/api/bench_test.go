@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// wideRun gives a run of 10,000 steps.
+// wideRun returns a run of 10,000 steps.
 func wideRun(b *testing.B) (m *memory, s *Server, w, run string) {
 	m = clocked(b)
 	s, w = m.server(nil)
@@ -36,11 +36,11 @@ func BenchmarkRunDocument(b *testing.B) {
 // BenchmarkRunDelta is what one more result of a wide run costs its watcher.
 func BenchmarkRunDelta(b *testing.B) {
 	m, _, _, run := wideRun(b)
-	watch := newRunWatch(seenRun{Run: m.store.View().Run(run)})
-	watch.look(m.store.View())
+	watch := newRunWatch(visibleRun{Run: m.store.View().Run(run)})
+	watch.scan(m.store.View())
 	b.ResetTimer()
 	for b.Loop() {
-		if docs, _ := watch.look(m.store.View()); len(docs) != 0 {
+		if docs, _ := watch.scan(m.store.View()); len(docs) != 0 {
 			b.Fatal("changes out of nothing")
 		}
 	}

@@ -14,20 +14,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// Blobs are those of the mesh. Errors are those of the package blob (ErrNotFound, ErrHashMismatch, ...), wrapped or not.
+// Blobs is the blob store of the mesh. Its methods return the errors of package blob (ErrNotFound,
+// ErrHashMismatch, ...), possibly wrapped.
 type Blobs interface {
 	Open(ctx context.Context, key string) (content io.ReadCloser, size int64, err error)
 	Has(ctx context.Context, key string) (bool, error)
 	PutKey(ctx context.Context, key string, content io.Reader) error
 	Put(ctx context.Context, content io.Reader) (key string, size int64, err error)
-	// Hold keeps blobs from being collected for an hour.
+	// Hold protects blobs from garbage collection for an hour.
 	Hold(ctx context.Context, keys []string) error
 }
 
 const (
-	// maxBlob bounds one blob, blobIdle how long one may stand still on its way.
-	maxBlob  = 5 << 30
-	blobIdle = 30 * time.Second
+	// maxBlob is the maximum size of a blob. blobIdleTimeout is how long a transfer may stall.
+	maxBlob         = 5 << 30
+	blobIdleTimeout = 30 * time.Second
 )
 
 func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
@@ -38,10 +39,10 @@ func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
 	return s.sendBlob(w, r, key, nil)
 }
 
-// sendBlob answers with a blob. The headers replace the usual ones.
+// sendBlob responds with a blob. headers override the default headers.
 func (s *Server) sendBlob(w http.ResponseWriter, r *http.Request, key string, headers http.Header) error {
 	body, size, err := s.Blobs.Open(r.Context(), key)
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime)) // the search may have used up the time, and its error would be lost
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // the lookup may have used up the deadline, and its error would be lost
 	if err != nil {
 		return err
 	}
@@ -50,15 +51,15 @@ func (s *Server) sendBlob(w http.ResponseWriter, r *http.Request, key string, he
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	h.Set("Cache-Control", "private, max-age=31536000, immutable")
-	if r.URL.Query().Has("page") { // the web page shows a report in a frame
+	if r.URL.Query().Has("page") { // the web UI shows a report in a frame
 		h.Set("Content-Type", "text/html; charset=utf-8")
 		h.Set("Content-Security-Policy", reportPolicy)
 	}
 	maps.Copy(h, headers)
 	w.WriteHeader(http.StatusOK)
-	moving := &movingWriter{w, http.NewResponseController(w)}
+	moving := &idleTimeoutWriter{w, http.NewResponseController(w)}
 	if n, err := io.Copy(moving, body); err != nil || n != size {
-		panic(http.ErrAbortHandler) // what was promised cannot be kept: the client must not take it for the whole
+		panic(http.ErrAbortHandler) // the client must not mistake a truncated body for a complete one
 	}
 	return nil
 }
@@ -86,8 +87,8 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 	}
 	control := http.NewResponseController(w)
 	body := http.MaxBytesReader(w, r.Body, maxBlob)
-	err := s.Blobs.PutKey(r.Context(), key, &movingReader{body, control})
-	_ = control.SetWriteDeadline(time.Now().Add(replyTime)) // also for an error
+	err := s.Blobs.PutKey(r.Context(), key, &idleTimeoutReader{body, control})
+	_ = control.SetWriteDeadline(time.Now().Add(replyTimeout)) // also needed to send an error
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// maxHold is how many blobs one request holds.
+// maxHold is the maximum number of blobs that one request can hold.
 const maxHold = 10_000
 
 func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.HoldBlobsRequest) error {
@@ -109,14 +110,14 @@ func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	return s.Blobs.Hold(r.Context(), req.Keys)
 }
 
-// movingReader lets a body take as long as it likes while it moves.
-type movingReader struct {
+// idleTimeoutReader reads a request body with an idle timeout but no overall deadline.
+type idleTimeoutReader struct {
 	r       io.Reader
 	control *http.ResponseController
 }
 
-func (m *movingReader) Read(p []byte) (int, error) {
-	_ = m.control.SetReadDeadline(time.Now().Add(blobIdle)) // not every writer of a test can
+func (m *idleTimeoutReader) Read(p []byte) (int, error) {
+	_ = m.control.SetReadDeadline(time.Now().Add(blobIdleTimeout)) // some test writers do not support deadlines
 	n, err := m.r.Read(p)
 	if err == io.EOF {
 		_ = m.control.SetReadDeadline(time.Time{})
@@ -124,13 +125,13 @@ func (m *movingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// movingWriter is movingReader for a reply.
-type movingWriter struct {
+// idleTimeoutWriter is the counterpart of idleTimeoutReader for responses.
+type idleTimeoutWriter struct {
 	w       io.Writer
 	control *http.ResponseController
 }
 
-func (m *movingWriter) Write(p []byte) (int, error) {
-	_ = m.control.SetWriteDeadline(time.Now().Add(blobIdle))
+func (m *idleTimeoutWriter) Write(p []byte) (int, error) {
+	_ = m.control.SetWriteDeadline(time.Now().Add(blobIdleTimeout))
 	return m.w.Write(p)
 }

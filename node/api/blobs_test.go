@@ -68,7 +68,8 @@ func (s searching) Open(context.Context, string) (io.ReadCloser, int64, error) {
 	return nil, 0, blob.ErrUnavailable
 }
 
-// The search for a blob takes as long as a reply may. The client hears why it has failed all the same.
+// The search for a blob takes as long as a reply may. The client hears why it has failed all the
+// same.
 func TestTheEndOfALongSearchIsTold(t *testing.T) {
 	m := newMemory(t)
 	s, _ := m.server(nil)
@@ -76,7 +77,7 @@ func TestTheEndOfALongSearchIsTold(t *testing.T) {
 	s.Blobs = searching{m.blobs, &gaveUp}
 	reply := newLive()
 	s.Handler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/blobs/"+blob.KeyOf(nil), nil))
-	if reply.code != 503 || reply.deadline.Before(gaveUp.Add(replyTime)) {
+	if reply.code != 503 || reply.deadline.Before(gaveUp.Add(replyTimeout)) {
 		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(gaveUp))
 	}
 }

@@ -16,7 +16,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	doc := apitype.Why{Causes: []apitype.Cause{}}
 	reading, err := s.readRuns(w, r, workspace, run)
 	if e := asError(err); err != nil && e.Code == apitype.CodeNoQuorum {
-		// What this node knows is the best that there is.
+		// Fall back to the local replica, which is the best data available.
 		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "No majority of the voting nodes can be reached from this node, so it knows of nothing that starts. 'coflux nodes' shows which ones are missing."})
 		q := r.URL.Query()
 		q.Set("consistency", "stale")
@@ -30,9 +30,9 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	if err != nil {
 		return nil, err
 	}
-	seen, ok := seeRun(v, workspace, run)
+	seen, ok := findVisibleRun(v, workspace, run)
 	if !ok {
-		return nil, noRun(v, workspace, run)
+		return nil, runNotFound(v, workspace, run)
 	}
 	e := seen.latest(v, int(step))
 	if e == nil {
@@ -52,12 +52,12 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	return &doc, nil
 }
 
-// maxHolders is how many holders of a limit a sentence names.
+// maxHolders is the maximum number of limit holders named in a message.
 const maxHolders = 5
 
 func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cause) apitype.Cause {
 	doc := apitype.Cause{Kind: c.Kind, ExecutionID: c.Execution.ID().String(), Others: c.Others, Holders: c.Holders}
-	text := named(c.Execution)
+	text := executionLabel(c.Execution)
 	if c.Others > 0 {
 		text += fmt.Sprintf(" (like %d more)", c.Others)
 	}
@@ -73,7 +73,7 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 		for _, h := range c.Holders[:min(len(c.Holders), maxHolders)] {
 			id, _ := state.ParseExecutionID(h)
 			if e := v.Execution(id); e != nil {
-				names = append(names, named(e))
+				names = append(names, executionLabel(e))
 			}
 		}
 		if more := len(c.Holders) - len(names); more > 0 {
@@ -92,11 +92,11 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 	return doc
 }
 
-func named(e *state.Execution) string {
+func executionLabel(e *state.Execution) string {
 	return e.ID().StepID().String() + " " + e.Module + "/" + e.Target
 }
 
-// importErrors says which nodes cannot import the module of an execution.
+// importErrors describes the nodes that cannot import an execution's module.
 func (s *Server) importErrors(ctx context.Context, e *state.Execution) (text string) {
 	for _, n := range s.Nodes.List(ctx).Nodes {
 		for _, m := range n.Modules {

@@ -11,7 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// What the state alone does not tell: modules that cannot be imported, and a majority that is missing.
+// What the state alone does not tell: modules that cannot be imported, and a majority that is
+// missing.
 func TestWhyOverHTTP(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// weekdays are the names of the days of the week, by their numbers.
+// weekdays holds the names of the days of the week, indexed by time.Weekday.
 var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
 // calendars lists the calendars of the mesh by name.
@@ -32,7 +32,7 @@ func (s *Server) calendars(w http.ResponseWriter, r *http.Request, params *apity
 	return doc, nil
 }
 
-// newCalendarDoc describes a calendar with the days of the year that begins at from.
+// newCalendarDoc describes a calendar, including its special days in the year that starts at from.
 func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
 	doc := apitype.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []apitype.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
 	for _, i := range c.Imports {

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Log time may be hours from this machine's clock, after the clock of an earlier leader was set right: a request whose id
-// is made here must not be refused for that, one whose id the client chose is, with the mesh's time.
+// Log time may be hours from this machine's clock, after the clock of an earlier leader was set
+// right: a request whose id is made here must not be refused for that, one whose id the client
+// chose is, with the mesh's time.
 func TestRequestsWhileLogTimeIsFarAhead(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

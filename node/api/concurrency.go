@@ -22,7 +22,7 @@ func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string
 	return newLimitsDoc(reading.View, id), nil
 }
 
-// maxWaitingShown is how many waiting executions are counted.
+// maxWaitingShown is the maximum number of waiting executions that are counted.
 const maxWaitingShown = 10_000
 
 func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
@@ -31,7 +31,7 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		if doc[name] == nil {
 			doc[name] = &apitype.Limit{Declared: []apitype.DeclaredLimit{}, Running: []apitype.RunningLimit{}}
 			bound := limits.Bound(workspace, name)
-			doc[name].Limit, doc[name].Rate = limitOrNil(bound.Most), apitype.OrNil(scheduler.RateText(bound.Rate))
+			doc[name].Limit, doc[name].Rate = limitOrNil(bound.Most), apitype.OrNil(scheduler.FormatRate(bound.Rate))
 		}
 		return doc[name]
 	}
@@ -39,15 +39,15 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		for _, l := range declared {
 			if c.Workspace == workspace {
 				d := of(l.Name)
-				one := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.MostOf(l)), Rate: apitype.OrNil(scheduler.RateText(l.Rate))}
-				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(one, other) }) { // by another version
+				one := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.DeclaredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate))}
+				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(one, other) }) { // another version may declare the same limit
 					d.Declared = append(d.Declared, one)
 				}
 			}
 		}
 	}
 	for l := range v.Limits(workspace) {
-		of(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(scheduler.SetMost(l)), Rate: apitype.OrNil(scheduler.RateText(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
+		of(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(scheduler.ConfiguredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
@@ -69,12 +69,12 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 	return doc
 }
 
-// limitOrNil is nil for any number.
-func limitOrNil(most int) *int {
-	if most == math.MaxInt {
+// limitOrNil returns nil for an unlimited value.
+func limitOrNil(limit int) *int {
+	if limit == math.MaxInt {
 		return nil
 	}
-	return &most
+	return &limit
 }
 
 func compareLimits(a, b *int) int {
@@ -89,7 +89,7 @@ func compareLimits(a, b *int) int {
 	return 0
 }
 
-// countWaiting counts the queued executions that need each name.
+// countWaiting counts the queued executions that are subject to each named limit.
 func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, of func(string) *apitype.Limit) {
 	left := maxWaitingShown
 	for c := range v.Classes() {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The headers by which browsers are told what pages of other origins may ask (https://fetch.spec.whatwg.org/#http-cors-protocol).
+// Values of the CORS headers (https://fetch.spec.whatwg.org/#http-cors-protocol).
 const (
 	corsMethods = "OPTIONS, GET, POST, PUT, PATCH, DELETE"
 	corsHeaders = "content-type,authorization,x-api-version,x-project"
@@ -14,9 +14,9 @@ const (
 	corsMaxAge  = "86400" // seconds
 )
 
-// ValidOrigin says whether a pattern names web pages' origins: scheme://host or scheme://host:port, where one * may stand
-// for any text of the host or the port. The pattern that is nothing but * is none: it would let any page in the user's
-// browser start runs.
+// ValidOrigin reports whether pattern is a valid origin pattern: scheme://host or
+// scheme://host:port, where a single * may match any part of the host or port. A bare * is invalid,
+// because it would let any page in the user's browser start runs.
 func ValidOrigin(pattern string) bool {
 	scheme, host, ok := strings.Cut(pattern, "://")
 	if !ok || scheme != "http" && scheme != "https" || strings.Count(host, "*") > 1 || strings.Trim(host, "*.:0123456789") == "" && strings.Contains(host, "*") {
@@ -26,7 +26,7 @@ func ValidOrigin(pattern string) bool {
 	return err == nil && u.Hostname() != "" && u.Scheme+"://"+u.Host == u.String()
 }
 
-// originAllowed says whether pages of an origin are let in. A browser's "null" never is.
+// originAllowed reports whether pages of an origin are allowed. The origin "null" never is.
 func (s *Server) originAllowed(origin string) bool {
 	for _, pattern := range s.AllowedOrigins {
 		before, after, wild := strings.Cut(strings.ToLower(pattern), "*")
@@ -42,8 +42,9 @@ func (s *Server) originAllowed(origin string) bool {
 	return false
 }
 
-// shareHeaders tells a browser what pages of other origins may do here; allowed says whether that of this request may.
-func (s *Server) shareHeaders(h http.Header, r *http.Request) (allowed bool) {
+// setCORSHeaders sets the CORS response headers and reports whether the request's origin is
+// allowed.
+func (s *Server) setCORSHeaders(h http.Header, r *http.Request) (allowed bool) {
 	h.Set("Access-Control-Allow-Methods", corsMethods)
 	h.Set("Access-Control-Allow-Headers", corsHeaders)
 	h.Set("Access-Control-Max-Age", corsMaxAge)

@@ -14,28 +14,29 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
 )
 
-// costsSpan is how far back costs go unless the client says it.
-const costsSpan = 30 * 24 * time.Hour
+// defaultCostsPeriod is how far back costs are summed unless the client specifies a start.
+const defaultCostsPeriod = 30 * 24 * time.Hour
 
-// costs answers with what runs have used.
+// costs serves the resource usage of runs.
 func (s *Server) costs(w http.ResponseWriter, r *http.Request) (apitype.Costs, error) {
-	return s.addUp(w, r, 100)
+	return s.sumCosts(w, r, 100)
 }
 
-// costsFile answers with the same for a spreadsheet.
+// costsFile serves the resource usage of runs as CSV.
 func (s *Server) costsFile(w http.ResponseWriter, r *http.Request) error {
-	doc, err := s.addUp(w, r, math.MaxInt32)
+	doc, err := s.sumCosts(w, r, math.MaxInt32)
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("Content-Disposition", `attachment; filename="costs.csv"`)
-	_ = doc.WriteCSV(w) // the client has gone
+	_ = doc.WriteCSV(w) // fails only if the client disconnected
 	return nil
 }
 
-// addUp adds up the runs that a request selects, in so many rows unless it gives a limit.
-func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc apitype.Costs, err error) {
+// sumCosts aggregates the resource usage of the runs that a request selects. rows is the default
+// row limit.
+func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (doc apitype.Costs, err error) {
 	filter, err := parseRunFilter(r)
 	if err != nil {
 		return doc, err
@@ -54,7 +55,7 @@ func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc 
 	}
 	until := cmp.Or(filter.before, max(time.Now().UnixMilli(), reading.View.Time()))
 	if id == "" {
-		filter.since = cmp.Or(filter.since, until-costsSpan.Milliseconds())
+		filter.since = cmp.Or(filter.since, until-defaultCostsPeriod.Milliseconds())
 		err = s.addRuns(r.Context(), reading.View, filter, sum)
 		return sum.Document(filter.since, until, int(rows)), err
 	}
@@ -62,9 +63,9 @@ func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc 
 	if err != nil {
 		return doc, err
 	}
-	run, ok := seeRun(v, filter.workspace, id)
+	run, ok := findVisibleRun(v, filter.workspace, id)
 	if !ok {
-		return doc, noRun(v, filter.workspace, id)
+		return doc, runNotFound(v, filter.workspace, id)
 	}
 	sum.Add(withCosts(v, run.Run))
 	return sum.Document(run.CreatedAt, until, int(rows)), nil
@@ -73,7 +74,7 @@ func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc 
 func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, sum *costs.Sum) error {
 	waiting := newWaiting(v, filter.workspace)
 	for run := range filter.live(v) {
-		if status, _, _ := waiting.status(v, run); filter.wants(status) && (len(filter.search) == 0 || archive.Found(archive.Words(v, v, run.ID), filter.search)) {
+		if status, _, _ := waiting.status(v, run); filter.wants(status) && (len(filter.search) == 0 || archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search)) {
 			sum.Add(withCosts(v, run))
 		}
 	}
@@ -90,7 +91,7 @@ func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, s
 	return nil
 }
 
-// withCosts describes a run in the tables as the archive would, as far as costs need it.
+// withCosts converts a live run to its archive form, with only the fields needed for costs.
 func withCosts(v *state.View, run *state.Run) *archive.Run {
 	return &archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Costs: archive.CostsOf(v, run.ID),
 		Person: archive.PersonOf(v, run), Brief: archive.Brief{Labels: run.Labels}}
@@ -101,5 +102,5 @@ func usageOf(e *state.Execution) *apitype.Usage {
 	if u == nil {
 		return nil
 	}
-	return &apitype.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Of, OutOfMemory: u.Starved}
+	return &apitype.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Of, OutOfMemory: u.OOMKilled}
 }

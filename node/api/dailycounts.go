@@ -10,17 +10,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// mostDays is how far back whole days are counted.
-const mostDays = 90
+// maxDays is the maximum number of days for which runs are counted.
+const maxDays = 90
 
-// daysDoc counts the runs of the last days by workflow and state.
+// daysDoc holds the run counts of recent days by workflow and status.
 type daysDoc struct {
-	Days []int64 `json:"days"` // when each day began, ms; the last one is today
-	// Workflows have, by module/name, what was started on each day, by state.
+	Days []int64 `json:"days"` // start of each day, ms; the last is today
+	// Workflows maps module/name to the number of runs started on each day, by status.
 	Workflows map[string][]map[string]int `json:"workflows"`
 }
 
-// dayBefore is when a day began, so many days before a moment. In some zones, the clocks of one day a year skip midnight.
+// dayBefore returns the start of the day that is back days before now. In some time zones, the
+// clocks skip midnight on one day a year.
 func dayBefore(now time.Time, back int) time.Time {
 	day := time.Date(now.Year(), now.Month(), now.Day()-back, 0, 0, 0, 0, now.Location())
 	if noon := time.Date(now.Year(), now.Month(), now.Day()-back, 12, 0, 0, 0, now.Location()); day.Day() != noon.Day() {
@@ -29,13 +30,13 @@ func dayBefore(now time.Time, back int) time.Time {
 	return day
 }
 
-// days counts the runs of whole days, as the calendar of a time zone has them.
+// days counts runs per calendar day in a time zone.
 func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) {
 	filter, err := parseRunFilter(r)
 	if err != nil {
 		return nil, err
 	}
-	count, err := fields.IntParam(r.URL.Query(), "days", 30, 1, mostDays)
+	count, err := fields.IntParam(r.URL.Query(), "days", 30, 1, maxDays)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +50,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	}
 	now := time.UnixMilli(max(time.Now().UnixMilli(), reading.View.Time())).In(zone)
 	doc := daysDoc{Workflows: map[string][]map[string]int{}}
-	place := map[int]int{} // of a day, by its number in the calendar
+	place := map[int]int{} // index in doc.Days, by year and day of year
 	for back := int(count) - 1; back >= 0; back-- {
 		day := dayBefore(now, back)
 		place[day.Year()*1000+day.YearDay()] = len(doc.Days)
@@ -59,7 +60,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 		at := time.UnixMilli(createdAt).In(zone)
 		i, found := place[at.Year()*1000+at.YearDay()]
 		if !found {
-			return // the clock of the mesh is ahead
+			return // the mesh clock is ahead
 		}
 		if doc.Workflows[name] == nil {
 			for range doc.Days {

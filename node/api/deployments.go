@@ -15,17 +15,19 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Modules are the code that the nodes serve.
+// Modules provides access to the code that the nodes serve.
 type Modules interface {
-	// TryCode imports code on this node before it is deployed in a workspace, and gives the size of its bundle and what its modules have. Until
-	// release is called, it stays imported. If other nodes run the workspace's code, the error names one of them.
+	// TryCode imports code on this node before it is deployed to a workspace, and returns the
+	// module manifests and the bundle size. The code stays imported until release is called. If
+	// other nodes run the workspace's code, the error names one of them.
 	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error)
-	// CodeHosts are the live nodes that serve what is deployed in a workspace, with what keeps them from serving some code.
+	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
+	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
-	// Missing says what the nodes know of a workflow that is not registered.
+	// Missing returns what the nodes report about a workflow that is not registered.
 	Missing(v *state.View, flow state.Class) apitype.MissingWorkflow
-	// Changed has this node import the files of a module if they have changed, which a submission waits for. It says whether newer code serves now, or
-	// why older code does.
+	// Changed reimports a module on this node if its files have changed; a submission waits for
+	// this. It reports whether newer code is now served, or else why older code still is.
 	Changed(ctx context.Context, v *state.View, workspace, module string) (now bool, why string)
 }
 
@@ -55,10 +57,10 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 		if version.From > 0 {
 			entry.From = &version.From
 		}
-		uses[version.Code] = 0 // they are shown with the newest version that has the code
+		uses[version.Code] = 0 // count them only for the newest version with this code
 		doc.Versions = append(doc.Versions, entry)
 	}
-	if len(d.Serves) == 0 { // others have taken its modules over, and new runs need no node to have it
+	if len(d.Serves) == 0 { // other deployments took over its modules, so new runs do not need it
 		return doc
 	}
 	doc.Unmet = apitype.OrEmpty(scheduler.Unmet(v, d.Workspace, now.Code))
@@ -91,7 +93,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	return s.introduce(w, r, q)
+	return s.deployVersion(w, r, q)
 }
 
 func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
@@ -111,7 +113,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	if q.Expects == 0 {
 		q.Expects = d.Current().Number
 	}
-	version := before(d, q.From)
+	version := olderVersion(d, q.From)
 	if version == nil {
 		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is kept"}
 		if q.From != 0 {
@@ -125,7 +127,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 		return nil, b.Err()
 	}
 	q.ConfirmRenames, q.CarryOver = req.ConfirmRenames, req.CarryOver
-	return s.introduce(w, r, q)
+	return s.deployVersion(w, r, q)
 }
 
 func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request, req *apitype.RemoveDeploymentRequest) error {
@@ -133,8 +135,9 @@ func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request, req *a
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// before gives an older version of a deployment: the one with the number, or for 0 the newest that has other code than the current one.
-func before(d *state.Deployment, number int) *state.DeployedVersion {
+// olderVersion returns the older version of a deployment with the given number or, if number is 0,
+// the newest version whose code differs from the current one.
+func olderVersion(d *state.Deployment, number int) *state.DeployedVersion {
 	for i := range slices.Backward(d.Versions[:len(d.Versions)-1]) {
 		v := &d.Versions[i]
 		if v.Number == number || number == 0 && v.Code != d.Current().Code {
@@ -144,8 +147,9 @@ func before(d *state.Deployment, number int) *state.DeployedVersion {
 	return nil
 }
 
-// introduce has this node import the code of a version. If it can, the version becomes the current one.
-func (s *Server) introduce(w http.ResponseWriter, r *http.Request, q *scheduler.Deploy) (*apitype.Deployed, error) {
+// deployVersion imports the code of a version on this node and, if that succeeds, makes the version
+// current.
+func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *scheduler.Deploy) (*apitype.Deployed, error) {
 	reading, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err
@@ -153,13 +157,13 @@ func (s *Server) introduce(w http.ResponseWriter, r *http.Request, q *scheduler.
 	if err := q.Outdated(reading.View); err != nil {
 		return nil, err
 	}
-	ctx, done, err := s.lasting(r)
+	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	modules, size, release, err := s.Modules.TryCode(ctx, reading.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(decideTime + replyTime)) // also for an error, which would be lost
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(decideTimeout + replyTimeout)) // also needed to send an error
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +173,7 @@ func (s *Server) introduce(w http.ResponseWriter, r *http.Request, q *scheduler.
 	if err != nil {
 		return nil, err
 	}
-	if err := s.settled(r.Context(), w); err != nil {
+	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
 	return &apitype.Deployed{Name: q.Name, Version: answer.Version}, nil

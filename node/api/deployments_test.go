@@ -67,7 +67,8 @@ func TestDeployAndGoBack(t *testing.T) {
 	}
 }
 
-// Code runs only on nodes that serve its workspace: one that does not has another one try it, and never a third.
+// Code runs only on nodes that serve its workspace: one that does not has another one try it, and
+// never a third.
 func TestAnotherNodeTriesTheCode(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
@@ -78,10 +79,11 @@ func TestAnotherNodeTriesTheCode(t *testing.T) {
 		t.Errorf("%d %s, asked %q", got.Code, got.Body, m.nodes.passed)
 	}
 	m.modules.other = "n3"
-	checkRefusal(t, ask(s, "POST", "/api/deploy", strings.Replace(body, `:0}`, `:1}`, 1), passedOn, "1"), 422, "import_failed", nil)
+	checkRefusal(t, ask(s, "POST", "/api/deploy", strings.Replace(body, `:0}`, `:1}`, 1), forwardedHeader, "1"), 422, "import_failed", nil)
 }
 
-// An import may take longer than other replies. Without an answer to one that fails, the client would ask again and again.
+// An import may take longer than other replies. Without an answer to one that fails, the client
+// would ask again and again.
 func TestTheRefusalOfASlowImportArrives(t *testing.T) {
 	t.Parallel()
 	s, w := newMemory(t).server(nil)
@@ -89,7 +91,7 @@ func TestTheRefusalOfASlowImportArrives(t *testing.T) {
 	r.Header.Set("Content-Type", "application/json")
 	began, reply := time.Now(), newLive()
 	s.Handler().ServeHTTP(reply, r)
-	if reply.code != 422 || reply.deadline.Before(began.Add(decideTime+replyTime)) {
+	if reply.code != 422 || reply.deadline.Before(began.Add(decideTimeout+replyTimeout)) {
 		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(began))
 	}
 }
@@ -101,7 +103,8 @@ type fakeModules struct {
 	older   string                             // why older code runs
 }
 
-// TryCode finds a workflow for each module, in whatever bundle. The module broken cannot be imported.
+// TryCode finds a workflow for each module, in whatever bundle. The module broken cannot be
+// imported.
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
 	if other := m.other; other != "" {
 		m.other = ""

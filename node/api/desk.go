@@ -18,7 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// desk lists what the caller may start, and the runs that it has started here.
+// desk lists the workflows that the caller may start at the desk (self-service forms), and the runs
+// that the caller has started there.
 func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, error) {
 	sees, err := s.scope(r)
 	if err != nil {
@@ -35,14 +36,14 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 	}
 	for in := range v.Workspaces(sees.project) {
 		for row := range v.Workflows(in.ID) {
-			if f, ok := sees.offers(v, in.ID, row.Module, row.Name); ok {
+			if f, ok := sees.deskWorkflow(v, in.ID, row.Module, row.Name); ok {
 				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
 					Help: f.Instruction, Parameters: apitype.OrEmpty(f.Parameters)})
 			}
 		}
 	}
 	for _, row := range scheduler.DeskRunsOf(v, sees.by.Owner()) {
-		if _, err := sees.workspace(v, row.Workspace); err != nil || forgotten(v, row) {
+		if _, err := sees.workspace(v, row.Workspace); err != nil || deskRunExpired(v, row) {
 			continue
 		}
 		with, err := s.Archive.Beside(r.Context(), v, row.Run)
@@ -53,7 +54,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 			with = v
 		}
 		run, _ := newDeskRun(with, row)
-		if err != nil && run.Status == statusGone { // the request for that run says why
+		if err != nil && run.Status == statusGone { // a request for the run itself returns the cause
 			run.Status = statusUnavailable
 		}
 		doc.Runs = append(doc.Runs, run)
@@ -61,13 +62,15 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 	return &doc, nil
 }
 
-// forgotten tells whether a run is too old for the desk. Its row stays until somebody starts another one.
-func forgotten(v *state.View, row *state.DeskRun) bool {
-	return row.CreatedAt <= max(v.Time(), time.Now().UnixMilli())-scheduler.DeskMemory
+// deskRunExpired reports whether a run is too old for the desk. Its row remains until someone
+// starts another run.
+func deskRunExpired(v *state.View, row *state.DeskRun) bool {
+	return row.CreatedAt <= max(v.Time(), time.Now().UnixMilli())-scheduler.DeskRetention
 }
 
-// offers gives the definition of a workflow, if the request may start it at the desk.
-func (c scope) offers(v *state.View, workspace, module, target string) (f apitype.Definition, ok bool) {
+// deskWorkflow returns the definition of a workflow, and reports whether the caller may start it at
+// the desk.
+func (c scope) deskWorkflow(v *state.View, workspace, module, target string) (f apitype.Definition, ok bool) {
 	f, ok = definition.Lookup(v, workspace, module, target)
 	if _, err := c.workspace(v, workspace); err != nil || !ok {
 		return f, false
@@ -76,7 +79,7 @@ func (c scope) offers(v *state.View, workspace, module, target string) (f apityp
 	return f, c.by.MayStart(module, target, f.Share)
 }
 
-// startAtDesk starts a run. Unlike a submission, it takes no options, and no arguments but JSON.
+// startAtDesk starts a run. Unlike a submission, it accepts no options, and only JSON arguments.
 func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskStartRequest) (*apitype.DeskStarted, error) {
 	q := &scheduler.StartAtDesk{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Module: req.Module, Target: req.Target}
@@ -87,7 +90,7 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	f, err := s.offered(r, q)
+	f, err := s.deskDefinition(r, q)
 	if err != nil {
 		return nil, err
 	}
@@ -109,13 +112,14 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 	return &apitype.DeskStarted{RunID: answer.RunID}, nil
 }
 
-// offered gives the newest definition of the workflow that is to be started. One that is not shared with the caller does not exist.
-func (s *Server) offered(r *http.Request, q *scheduler.StartAtDesk) (f apitype.Definition, err error) {
+// deskDefinition returns the latest definition of the workflow to start. A workflow that is not
+// shared with the caller is reported as not found.
+func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f apitype.Definition, err error) {
 	sees, err := s.scope(r)
 	if err != nil {
 		return f, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
@@ -124,14 +128,14 @@ func (s *Server) offered(r *http.Request, q *scheduler.StartAtDesk) (f apitype.D
 	if _, err := sees.workspace(reading.View, q.Workspace); err != nil {
 		return f, err
 	}
-	f, ok := sees.offers(reading.View, q.Workspace, q.Module, q.Target)
+	f, ok := sees.deskWorkflow(reading.View, q.Workspace, q.Module, q.Target)
 	if !ok {
 		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the address"}
 	}
 	return f, nil
 }
 
-// ownRun gives a run that the caller has started at the desk. Any other does not exist.
+// ownRun returns a run that the caller started at the desk. Any other run is reported as not found.
 func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*state.View, *state.DeskRun, error) {
 	sees, err := s.scope(r)
 	if err != nil {
@@ -143,7 +147,7 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	}
 	v := reading.View
 	row := v.DeskRun(sees.by.Owner(), id)
-	if row == nil || forgotten(v, row) {
+	if row == nil || deskRunExpired(v, row) {
 		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this is not among the things that you have started here"}
 	}
 	_, err = sees.workspace(v, row.Workspace)
@@ -159,15 +163,15 @@ func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request, req *apitype
 	return err
 }
 
-// wishMail has a mail sent at the end of a run.
-func (s *Server) wishMail(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskMailRequest) error {
-	q := &scheduler.WishMail{Run: req.RunID}
-	to, unread := mail.ParseAddress(req.To)
-	if unread != nil && !b.Failed("to") {
+// requestMail requests an email for when a run ends.
+func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskMailRequest) error {
+	q := &scheduler.RequestMail{Run: req.RunID}
+	to, parseErr := mail.ParseAddress(req.To)
+	if parseErr != nil && !b.Failed("to") {
 		b.Reject("to", "invalid", "this is no mail address: write it like ann@example.com")
 	}
 	at := valueOr(req.At, "/")
-	if len(at) > 200 || !pagePath.MatchString(at) {
+	if len(at) > 200 || !uiPathPattern.MatchString(at) {
 		b.Invalid("at", "the path of the page, such as /flows/")
 	}
 	if err := b.Err(); err != nil {
@@ -185,10 +189,11 @@ func (s *Server) wishMail(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	return err
 }
 
-// deskLink is the address of the page about a run, as the client has called this node. It is "" for a name that the node does not have: a mail of
-// the mesh must not lead to a stranger.
+// deskLink returns the URL of a run in the web UI, using the host that the client requested. It
+// returns "" if that host is not a name of this node, because an email from the mesh must not link
+// to an untrusted host.
 func (s *Server) deskLink(r *http.Request, at string, row *state.DeskRun) string {
-	link := url.URL{Scheme: "http", Host: s.calledAs(r), Path: at + "do/" + row.Target}
+	link := url.URL{Scheme: "http", Host: s.verifiedHost(r), Path: at + "do/" + row.Target}
 	if link.Host == "" {
 		return ""
 	}
@@ -203,7 +208,7 @@ func (s *Server) deskLink(r *http.Request, at string, row *state.DeskRun) string
 	return link.String()
 }
 
-// MailServer is the one through which the desk of a workspace sends.
+// MailServer returns the server through which the desk of a workspace sends email.
 func MailServer(v *state.View, secrets Secrets, workspace string) (notify.Address, error) {
 	row := v.InheritedSecret(workspace, notify.DeskSecret)
 	if row == nil {
@@ -213,7 +218,7 @@ func MailServer(v *state.View, secrets Secrets, workspace string) (notify.Addres
 	if err != nil {
 		return notify.Address{}, fmt.Errorf("the secret %s cannot be read: %w", row.Name, err)
 	}
-	server, err := notify.MailServer(text)
+	server, err := notify.ParseMailServer(text)
 	if err != nil {
 		return server, fmt.Errorf("the secret %s is wrong: %w", row.Name, err)
 	}

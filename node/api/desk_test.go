@@ -47,14 +47,16 @@ func (m *memory) putAtDesk(row *state.DeskRun) {
 	}
 }
 
-// ofTheDesk are all routes that answer a person of the desk, beside those that need no token, and how they answer one that asks for the things of
-// others. A route that is added here has to show people nothing but what they have started.
+// ofTheDesk are all routes that answer a person of the desk, beside those that need no token, and
+// how they answer one that asks for the things of others. A route that is added here has to show
+// people nothing but what they have started.
 var ofTheDesk = map[string]int{
 	"GET /api/desk": 200, "PUT /api/upload_file": 200,
 	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
 }
 
-// TestTheDeskIsAllThatItsPeopleHave asks every route of the table for the things of others, at the leader and through a node that is behind.
+// TestTheDeskIsAllThatItsPeopleHave asks every route of the table for the things of others, at the
+// leader and through a node that is behind.
 func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
@@ -75,7 +77,7 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 				for _, role := range []string{"desk:office", "link:shop.flows/other"} {
 					token, _ := m.token(role, m.now()+time.Hour.Milliseconds(), "*")
 					if strings.HasPrefix(role, "link:") {
-						token += visitorMark + "secret"
+						token += visitorSeparator + "secret"
 					}
 					for _, s := range []*Server{leader, late} {
 						for _, live := range []bool{false, true} {
@@ -160,7 +162,7 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]bool{"builtins.ValueError": true, "shop.errors.NoStock": true, "builtins.KeyError": false, "psycopg.OperationalError": false, "shopify.Error": false} {
-		if explains(&state.Error{Type: kind}, "shop.flows") != want {
+		if isUserFacing(&state.Error{Type: kind}, "shop.flows") != want {
 			t.Errorf("%s is shown: %v", kind, !want)
 		}
 	}
@@ -210,10 +212,10 @@ func TestALinkHasToBeOpened(t *testing.T) {
 	open, _ := m.server(nil)
 	s, _ := twoNodes(m, open)
 	link, _ := m.token("link:m/report", m.now()+time.Hour.Milliseconds(), "default")
-	for _, token := range []string{link, link + visitorMark} {
+	for _, token := range []string{link, link + visitorSeparator} {
 		checkRefusal(t, ask(s, "GET", "/api/desk", "", "Authorization", "Bearer "+token), 401, "unauthorized", nil)
 	}
-	for _, token := range []string{link, link + visitorMark + "secret"} {
+	for _, token := range []string{link, link + visitorSeparator + "secret"} {
 		if rep := ask(s, "POST", "/api/login", `{"token":"`+token+`"}`); rep.Code != 401 || !strings.Contains(rep.Body.String(), "open the whole link") {
 			t.Errorf("a login with a link: %d %s", rep.Code, rep.Body)
 		}
@@ -271,7 +273,7 @@ func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 		if runs := listed(); len(runs) != 2 || runs[0].Status != "queued" || runs[1].Status != statusUnavailable {
 			t.Errorf("%+v", runs)
 		}
-		time.Sleep(scheduler.DeskMemory * time.Millisecond)
+		time.Sleep(scheduler.DeskRetention * time.Millisecond)
 		if runs := listed(); len(runs) != 0 {
 			t.Errorf("after 90 days: %+v", runs)
 		}

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// statusGone is the state of a run of the desk whose record was removed.
+	// statusGone is the status of a desk run whose record was removed.
 	statusGone = "gone"
-	// statusUnavailable is that of one whose record cannot be read from the archive.
+	// statusUnavailable is the status of a desk run whose record cannot be read from the archive.
 	statusUnavailable = "unavailable"
-	// maxDeskFiles is how many files of an asset the desk lists.
+	// maxDeskFiles is the maximum number of files of an asset that the desk lists.
 	maxDeskFiles = 500
 )
 
-// newDeskRun says how a run stands, and gives its result if it has one.
+// newDeskRun returns the status document of a run, and its result if it has one.
 func newDeskRun(v *state.View, row *state.DeskRun) (apitype.DeskRun, *state.Result) {
 	doc := apitype.DeskRun{RunID: row.Run, WorkspaceID: row.Workspace, Module: row.Module, Target: row.Target, CreatedAt: row.CreatedAt, Status: statusGone}
 	run := v.Run(row.Run)
@@ -45,15 +45,15 @@ func newDeskRun(v *state.View, row *state.DeskRun) (apitype.DeskRun, *state.Resu
 	return doc, last.Result
 }
 
-// explains tells whether the author of a workflow has probably written the message of an error for its users. Those of libraries may have addresses,
-// queries and passwords in them.
-func explains(e *state.Error, module string) bool {
+// isUserFacing reports whether the workflow's author probably wrote the error message for end
+// users. Errors from libraries may contain URLs, queries and passwords.
+func isUserFacing(e *state.Error, module string) bool {
 	top, _, _ := strings.Cut(module, ".")
 	return e.Type == "builtins.ValueError" || strings.HasPrefix(e.Type, top+".")
 }
 
-// deskRunOf makes the document of the caller's run that a request names. Warnings cost a
-// search of the log, so they are optional.
+// deskRunOf builds the document for the caller's run named in the request. Warnings require a log
+// search, so they are optional.
 func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc apitype.DeskResult, err error) {
 	id, err := fields.RequiredParam(r.URL.Query(), "runId")
 	if err != nil {
@@ -64,8 +64,8 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 		return doc, err
 	}
 	doc.CanMail, doc.MailTo = v.InheritedSecret(row.Workspace, notify.DeskSecret) != nil, row.Mail
-	if n := v.Notice(row.Notice); n != nil {
-		doc.MailFailed = n.Trouble != ""
+	if n := v.Notification(row.Notice); n != nil {
+		doc.MailFailed = n.LastError != ""
 	}
 	if v, err = s.Archive.Beside(r.Context(), v, id); err != nil {
 		return doc, err
@@ -88,7 +88,7 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 	}
 	switch {
 	case result == nil:
-	case result.Error != nil && explains(result.Error, row.Module):
+	case result.Error != nil && isUserFacing(result.Error, row.Module):
 		doc.Problem = result.Error.Message
 	case result.Type == state.ResultValue && result.Value != nil:
 		value, err := s.deskValue(r.Context(), v, result.Value)
@@ -98,7 +98,8 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 	return doc, nil
 }
 
-// deskValue is a value with the files to which it refers. Nothing is said of other references.
+// deskValue returns a value with the files that it refers to. It reveals nothing about other
+// references.
 func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) (doc apitype.DeskValue, err error) {
 	doc = apitype.DeskValue{Data: rawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []apitype.DeskFiles{}}
 	for _, ref := range in.References {
@@ -133,7 +134,7 @@ func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) (*apitype.DeskR
 	return &doc, nil
 }
 
-// deskFile sends a blob that the document of one of the caller's runs names.
+// deskFile serves a blob that appears in the document of one of the caller's runs.
 func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
 	doc, err := s.deskRunOf(w, r, false)
 	if err != nil {
@@ -149,15 +150,16 @@ func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
 		}
 		for _, ref := range value.References {
 			if i := slices.IndexFunc(ref.Files, func(f apitype.DeskFile) bool { return f.Key == key }); i >= 0 {
-				return s.sendBlob(w, r, key, shownAs(r, path.Base(ref.Files[i].Path)))
+				return s.sendBlob(w, r, key, pdfHeaders(r, path.Base(ref.Files[i].Path)))
 			}
 		}
 	}
 	return notFound("file", key)
 }
 
-// shownAs gives the headers with which a browser shows a PDF, if that is asked for. Its viewer does not work in a sandbox.
-func shownAs(r *http.Request, name string) http.Header {
+// pdfHeaders returns the headers that make a browser display a PDF inline, if the request asks for
+// that. The browser's PDF viewer does not work in a sandbox.
+func pdfHeaders(r *http.Request, name string) http.Header {
 	if !r.URL.Query().Has("pdf") {
 		return nil
 	}
@@ -165,12 +167,13 @@ func shownAs(r *http.Request, name string) http.Header {
 		"Content-Disposition": {mime.FormatMediaType("inline", map[string]string{"filename": name})}}
 }
 
-// backToDesk leads a person who has opened the address of somebody's file to the desk, which asks for a login or explains the refusal. It tells whether it has.
-func backToDesk(w http.ResponseWriter, r *http.Request, e *apitype.Error) bool {
+// redirectToDesk redirects a user who opened the URL of someone's file to the desk, which prompts
+// for a login or explains the refusal. It reports whether it redirected.
+func redirectToDesk(w http.ResponseWriter, r *http.Request, e *apitype.Error) bool {
 	if r.URL.Path != "/api/desk/file" || r.Header.Get("Sec-Fetch-Dest") != "document" || e.Code != scheduler.CodeUnauthorized && e.Code != scheduler.CodeNotFound {
 		return false
 	}
-	w.Header().Set("Location", "../../do/result?"+url.Values{"run": {r.URL.Query().Get("runId")}}.Encode()) // relative, for proxies with a path
+	w.Header().Set("Location", "../../do/result?"+url.Values{"run": {r.URL.Query().Get("runId")}}.Encode()) // relative, for proxies with a path prefix
 	w.WriteHeader(http.StatusSeeOther)
 	return true
 }

@@ -59,7 +59,7 @@ func (s *Server) warningQueries(ctx context.Context, v *state.View, run *state.D
 		}
 		if id, ok := state.ParseExecutionID(e.Result.Link); ok && id.Run != run.Run {
 			steps, err := s.stepsUnder(ctx, id.Run, decimal(id.Step))
-			if err != nil || len(steps) == 0 { // its history is gone; no steps would mean all of them
+			if err != nil || len(steps) == 0 { // history removed; an empty list would select all steps
 				steps = journal.Steps{{id.Step, id.Step}}
 			}
 			if queries = append(queries, journal.Query{RunID: id.Run, Steps: steps}); len(queries) > maxReusedSteps {

@@ -1,3 +1,3 @@
-// Package api is the HTTP server of a node. It turns HTTP requests into scheduler requests, and views
-// of the state into documents.
+// Package api is the HTTP server of a node. It turns HTTP requests into scheduler requests, and
+// views of the state into documents.
 package api

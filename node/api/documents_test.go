@@ -52,7 +52,7 @@ func taskTarget(module, name string) state.DeclaredTarget {
 
 const testStart = 1_795_417_523_000
 
-// clocked gives a node whose log time goes on by a millisecond with each decision.
+// clocked returns a node whose log time goes on by a millisecond with each decision.
 func clocked(t testing.TB) *memory {
 	m := newMemory(t)
 	at := int64(testStart)

@@ -9,24 +9,24 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// drainNode keeps new work away from a node or worker, or lets it take work again.
+// drainNode stops or resumes the assignment of new work to a node or worker.
 func (s *Server) drainNode(w http.ResponseWriter, r *http.Request, req *apitype.DrainNodeRequest) error {
 	request := &scheduler.DrainNode{Node: req.Node, Back: req.Back}
 	_, err := s.decideFor(w, r, request)
 	return err
 }
 
-// namedRuns is how many runs a drain names.
-const namedRuns = 5
+// maxDrainRuns is the maximum number of runs listed for a drain.
+const maxDrainRuns = 5
 
-// Drains describes what is drained, by name.
+// Drains returns the drained nodes and workers by name.
 func Drains(v *state.View) map[string]apitype.Drain {
 	all, why := map[string]apitype.Drain{}, scheduler.NewWhy(v)
 	for row := range v.Drains() {
 		busy := why.Busy(row.Name)
 		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}
 		for _, e := range busy {
-			if len(d.Runs) < namedRuns && !slices.Contains(d.Runs, e.Run) {
+			if len(d.Runs) < maxDrainRuns && !slices.Contains(d.Runs, e.Run) {
 				d.Runs = append(d.Runs, e.Run)
 			}
 		}

@@ -9,23 +9,23 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// mostDue is how many due times are given for each schedule.
-const mostDue = 200
+// maxDueTimes is the maximum number of due times returned per schedule.
+const maxDueTimes = 200
 
-// aheadDoc is what starts by itself until a moment. Times are milliseconds.
+// aheadDoc lists what starts automatically up to a given time. Times are in milliseconds.
 type aheadDoc struct {
 	From      int64               `json:"from"`
 	Until     int64               `json:"until"`
-	Schedules map[string]dueTimes `json:"schedules"` // by name; without those that are paused, or not due in this time
-	Runs      map[string]dueTimes `json:"runs"`      // that were submitted for a later time, by module/name
+	Schedules map[string]dueTimes `json:"schedules"` // by name; omits those paused or not due in this period
+	Runs      map[string]dueTimes `json:"runs"`      // runs submitted for a later time, by module/name
 }
 
 type dueTimes struct {
 	Times []int64 `json:"times"`
-	More  bool    `json:"more,omitempty"` // there are further ones before the end
+	More  bool    `json:"more,omitempty"` // there are more before the end of the period
 }
 
-// dueTimes gives the due times of all schedules in the next hours.
+// dueTimes serves the due times of all schedules in the coming hours.
 func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apitype.DueTimesQuery) (*aheadDoc, error) {
 	workspace := params.WorkspaceID
 	reading, err := s.readWorkspace(w, r, workspace)
@@ -48,11 +48,11 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apityp
 	return &doc, nil
 }
 
-// with adds a time, and keeps the earliest ones.
+// with adds a time, keeping only the earliest maxDueTimes.
 func (d dueTimes) with(at int64) dueTimes {
 	i, _ := slices.BinarySearch(d.Times, at)
-	if d.Times = slices.Insert(d.Times, i, at); len(d.Times) > mostDue {
-		d.Times, d.More = d.Times[:mostDue], true
+	if d.Times = slices.Insert(d.Times, i, at); len(d.Times) > maxDueTimes {
+		d.Times, d.More = d.Times[:maxDueTimes], true
 	}
 	return d
 }
@@ -63,10 +63,10 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d dueTimes) {
 	}
 	table, err := scheduler.NewTimetable(v, s.Plan)
 	if err != nil {
-		return d // the list of schedules says what is wrong
+		return d // the schedule list reports the error
 	}
 	for at := s.Due; at > 0 && table.Known(at) && at+s.Delay() < until; at = table.Next(at) {
-		if len(d.Times) == mostDue {
+		if len(d.Times) == maxDueTimes {
 			d.More = true
 			break
 		}

@@ -9,22 +9,24 @@ import (
 )
 
 const (
-	// usualRuns is of how many runs the steps are looked at, and usualSteps how many steps at most.
-	usualRuns, usualSteps = 5, 20_000
+	// maxSampledRuns and maxSampledSteps limit the runs and steps from which typical durations are
+	// computed.
+	maxSampledRuns, maxSampledSteps = 5, 20_000
 )
 
-// usualDoc says how long the tasks of a workflow usually take.
+// usualDoc holds the typical durations of a workflow's tasks.
 type usualDoc struct {
-	Runs  int                  `json:"runs"`  // that were looked at: the latest that have succeeded
+	Runs  int                  `json:"runs"`  // number of runs sampled: the latest successful ones
 	Tasks map[string]usualTask `json:"tasks"` // by module/name
 }
 
 type usualTask struct {
-	MedianMs int64 `json:"medianMs"` // of the attempts that have succeeded
+	MedianMs int64 `json:"medianMs"` // median of the successful attempts
 	Steps    int   `json:"steps"`
 }
 
-// usual answers from the latest good runs of a workflow, archived ones too.
+// usual serves typical task durations, computed from a workflow's latest successful runs, including
+// archived ones.
 func (s *Server) usual(w http.ResponseWriter, r *http.Request) (*usualDoc, error) {
 	if _, err := fields.RequiredParam(r.URL.Query(), "workflow"); err != nil {
 		return nil, err
@@ -38,14 +40,14 @@ func (s *Server) usual(w http.ResponseWriter, r *http.Request) (*usualDoc, error
 	if err != nil {
 		return nil, err
 	}
-	q, _ := filter.query(usualRuns + 1)
+	q, _ := filter.query(maxSampledRuns + 1)
 	archived, err := s.Archive.List(r.Context(), reading.View, q)
 	if err != nil {
 		return nil, err
 	}
 	times := map[string][]int64{}
-	page := newRunsPage(reading.View, filter, usualRuns, archived, newWaiting(reading.View, filter.workspace))
-	left := usualSteps
+	page := newRunsPage(reading.View, filter, maxSampledRuns, archived, newWaiting(reading.View, filter.workspace))
+	left := maxSampledSteps
 	for _, run := range page.Runs {
 		v, err := s.Archive.Beside(r.Context(), reading.View, run.RunID)
 		if err != nil {

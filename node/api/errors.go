@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// statuses of the codes; another one is 500.
+// statuses maps error codes to HTTP statuses. Any other code maps to 500.
 var statuses = map[string]int{
 	scheduler.CodeNotFound:       http.StatusNotFound,
 	scheduler.CodeBadRequest:     http.StatusBadRequest,
@@ -61,8 +61,8 @@ var statuses = map[string]int{
 	scheduler.CodeModuleServed:      http.StatusConflict,
 }
 
-// Behind answers what a node cannot answer because it does not have yet what the others have. disk says why its disk takes nothing;
-// nil = it does.
+// Behind returns the error for a request that this node cannot serve because its replica lags
+// behind the others. disk is the reason its disk rejects writes, or nil if it accepts them.
 func Behind(disk error) *apitype.Error {
 	if disk != nil {
 		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others, because " + disk.Error(), Hint: "free some space there; until then ask another node"}
@@ -70,7 +70,7 @@ func Behind(disk error) *apitype.Error {
 	return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others and still catches up", Hint: "ask another node, or try again in a moment"}
 }
 
-// upgradeNeeded refuses a request with fields that a node does not support.
+// upgradeNeeded returns the error for a request with fields that a node does not support.
 func upgradeNeeded(node string, cause *compat.Error) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUpgradeNeeded, Message: cause.Message(node), Hint: compat.Hint, Details: cause.Details()}
 }
@@ -79,12 +79,13 @@ func notFound(what, id string) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeNotFound, Message: what + " " + fields.Quote(id) + " does not exist"}
 }
 
-// invalid refuses a field of a request.
+// invalid returns the error for an invalid request field.
 func invalid(field, reason, message string) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Details: map[string]string{field: reason}}
 }
 
-// asError makes the refusal that the client sees of any error. It is internal if it is nothing that a client could know.
+// asError converts any error to the error that the client sees. Unrecognized errors become internal
+// errors.
 func asError(err error) *apitype.Error {
 	var e *apitype.Error
 	var refused *scheduler.Error
@@ -116,7 +117,7 @@ func asError(err error) *apitype.Error {
 		return &apitype.Error{Code: apitype.CodeInvalidKey, Message: err.Error()}
 	case errors.Is(err, blob.ErrHashMismatch):
 		return &apitype.Error{Code: apitype.CodeHashMismatch, Message: err.Error()}
-	case errors.Is(err, blob.ErrUnavailable), errors.Is(err, blob.ErrShort):
+	case errors.Is(err, blob.ErrUnavailable), errors.Is(err, blob.ErrUnderReplicated):
 		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes can be reached"}
 	case errors.As(err, &code):
 		return &apitype.Error{Code: apitype.CodeImportFailed, Message: code.Reason, Hint: "mend the bundle, store it, and deploy it with its new key"}

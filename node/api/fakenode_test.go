@@ -29,7 +29,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// memory is a node without a network: decisions of the real scheduler, committed at once to a real store.
+// memory is a node without a network: decisions of the real scheduler, committed at once to a real
+// store.
 type memory struct {
 	t       testing.TB
 	store   *state.Store
@@ -62,11 +63,11 @@ func newMemory(t testing.TB) *memory {
 		random: rand.New(rand.NewPCG(1, 2)), soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}}
 }
 
-// serve gives the API of the node.
+// serve returns the API of the node.
 func (m *memory) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
 	c.Project, c.StoreValue, c.ReadsStream = "default", m.storeValue, m.readsStream
-	c.Looks = func() (Looks, error) { return emptyLooks{}, nil }
+	c.Looks = func() (Poller, error) { return emptyLooks{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {
 		return []apitype.TraceEvent{{ExecutionID: id, Stage: "submit_received", Node: "alpha", At: 1}}
@@ -91,7 +92,7 @@ func (m *memory) serve(c Config) *Server {
 	return s
 }
 
-// server gives the API of a node with the workspace "default", and that workspace's id.
+// server returns the API of a node with the workspace "default", and that workspace's id.
 func (m *memory) server(page http.Handler) (*Server, string) {
 	a := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, Page: page}), a.WorkspaceID
@@ -213,8 +214,8 @@ func ask(s *Server, method, path, body string, header ...string) *httptest.Respo
 // emptyLooks is a leader whose looks find nothing.
 type emptyLooks struct{}
 
-func (emptyLooks) Watches(string) map[string]wire.Watch { return nil }
-func (emptyLooks) LookSoon(string, string)              {}
-func (emptyLooks) TryLook(context.Context, *state.Trigger) (wire.Watch, error) {
-	return wire.Watch{At: 1}, nil
+func (emptyLooks) Watches(string) map[string]wire.PollStatus { return nil }
+func (emptyLooks) PollSoon(string, string)                   {}
+func (emptyLooks) TestPoll(context.Context, *state.Trigger) (wire.PollStatus, error) {
+	return wire.PollStatus{At: 1}, nil
 }

@@ -20,13 +20,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxFileName is what file systems allow, bytes.
+// maxFileName is the longest file name that file systems allow, in bytes.
 const maxFileName = 255
 
 // uploadFile stores the body as an asset with one file.
 func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	workspace, name := r.URL.Query().Get("workspaceId"), r.URL.Query().Get("name")
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return err
@@ -38,8 +38,8 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the most that a file may have", name, maxBlob>>30)}
 	}
 	control := http.NewResponseController(w)
-	key, size, err := s.Blobs.Put(r.Context(), &movingReader{http.MaxBytesReader(w, r.Body, maxBlob), control})
-	_ = control.SetWriteDeadline(time.Now().Add(replyTime + decideTime))
+	key, size, err := s.Blobs.Put(r.Context(), &idleTimeoutReader{http.MaxBytesReader(w, r.Body, maxBlob), control})
+	_ = control.SetWriteDeadline(time.Now().Add(replyTimeout + decideTimeout))
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	metadata, _ := json.Marshal(entry.Metadata) // texts can always be written
+	metadata, _ := json.Marshal(entry.Metadata) // marshaling strings cannot fail
 	request := &scheduler.KeepUpload{Workspace: workspace, Entry: state.AssetEntry{Path: name, BlobKey: key, Size: size, Metadata: metadata}}
 	if request.BlobKey, _, err = s.Blobs.Put(r.Context(), bytes.NewReader(list)); err != nil {
 		return err

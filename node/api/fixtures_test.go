@@ -21,10 +21,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// things are what requests call one thing of each kind, by the names of fields and parameters. Something that takes another form than a text has it.
+// things are what requests call one thing of each kind, by the names of fields and parameters.
+// Something that takes another form than a text has it.
 type things map[string]any
 
-// furnish fills a workspace with one thing of each kind. All that people name or write there has the word in it.
+// furnish fills a workspace with one thing of each kind. All that people name or write there has
+// the word in it.
 func (m *memory) furnish(workspace, word string) things {
 	m.t.Helper()
 	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace, Ensure: true}).WorkspaceID
@@ -70,7 +72,7 @@ func (m *memory) furnish(workspace, word string) things {
 		m.must(&scheduler.PutAlert{Workspace: about, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(about, AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
-	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, sealedAs(name), plain["secret"].(string)),
+	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), plain["secret"].(string)),
 		Terms: state.WebhookTerms{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
 	for i, bundle := range []string{"aa", "bb"} {
@@ -121,8 +123,9 @@ var plain = things{
 // issuerKey is the public key of an issuer, which is not asked for it then.
 const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM","kid":"1"}]}`
 
-// oneOf are fields of which the description of a route says that one of several is needed, names for what must not be there yet, and values of a form
-// of their own. nil stands for what any other request has.
+// oneOf are fields of which the description of a route says that one of several is needed, names
+// for what must not be there yet, and values of a form of their own. nil stands for what any other
+// request has.
 var oneOf = map[string]things{
 	"POST /api/submit_workflow":  {"workspaceId": nil},
 	"POST /api/create_schedule":  {"cron": "@daily", "name": "new"},
@@ -142,7 +145,8 @@ var oneOf = map[string]things{
 // question is a request to a route, with the body as a text.
 type question struct{ method, path, body string }
 
-// asker makes requests of the description of a route. They have what it calls required, and the fields of oneOf.
+// asker makes requests of the description of a route. They have what it calls required, and the
+// fields of oneOf.
 type asker struct {
 	route route
 	value func(field string) any // nil for a field that may have anything of its kind
@@ -201,7 +205,7 @@ func (a *asker) fields(all []field) map[string]any {
 	return out
 }
 
-// of gives a value that fits a schema, with no more than it requires.
+// of returns a value that fits a schema, with no more than it requires.
 func (a *asker) of(name string, schema object) any {
 	if name == "name" && strings.HasSuffix(a.route.path, "_trigger") { // it has that of its workflow
 		name = "workflow"
@@ -240,7 +244,8 @@ func (a *asker) of(name string, schema object) any {
 	return object{}
 }
 
-// mixed gives all requests to a route that name things of one workspace, of the other, or some of each. Optional fields are added one by one.
+// mixed gives all requests to a route that name things of one workspace, of the other, or some of
+// each. Optional fields are added one by one.
 func mixed(to route, one, other things) (all []question) {
 	e := to
 	also := [][]string{nil}
@@ -274,7 +279,7 @@ func mixed(to route, one, other things) (all []question) {
 // value gives values to an asker.
 func (t things) value(name string) any { return cmp.Or(t[name], plain[name]) }
 
-// furnished gives a node with a workspace that has one thing of each kind.
+// furnished returns a node with a workspace that has one thing of each kind.
 func furnished(t testing.TB, word string) (*memory, *Server, things) {
 	m := clocked(t)
 	s, _ := m.server(nil)

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestANodeThatIsBehindPassesReadsOn: all that needs what it does not have is answered by the leader, once; changes are made once.
+// TestANodeThatIsBehindPassesReadsOn: all that needs what it does not have is answered by the
+// leader, once; changes are made once.
 func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 	t.Parallel()
 	leader, s, w, run := asking(t)
@@ -33,7 +34,7 @@ func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 	if leader.store.Index() != before+1 {
 		t.Errorf("the submission made %d changes", leader.store.Index()-before)
 	}
-	checkRefusal(t, ask(late, "GET", "/topics/workspaces", "", passedOn, "1"), 503, "behind", nil) // never twice
+	checkRefusal(t, ask(late, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never twice
 	checkRefusal(t, ask(late, "GET", "/topics/workspaces/"+w+"/queue", "", "X-Project", "acme"), 404, "not_found", nil)
 	follower.nodes.leader = nil
 	refused := ask(late, "GET", "/topics/workspaces", "")
@@ -43,8 +44,8 @@ func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 	}
 }
 
-// TestPassedOnWithoutToken: a client cannot have its token left out on the way to the leader, nor say that it needs none. A node that asks
-// for no tokens can.
+// TestPassedOnWithoutToken: a client cannot have its token left out on the way to the leader, nor
+// say that it needs none. A node that asks for no tokens can.
 func TestPassedOnWithoutToken(t *testing.T) {
 	t.Parallel()
 	m, open, _, _ := asking(t)
@@ -54,11 +55,12 @@ func TestPassedOnWithoutToken(t *testing.T) {
 	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	unknown := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
 	for _, dropped := range []string{"Authorization", "Upgrade, authorization"} {
-		rep := ask(late, "POST", "/api/create_token", `{"role":"admin","workspaces":["*"]}`, "Authorization", "Bearer "+unknown, "Connection", dropped, withoutToken, "1")
+		rep := ask(late, "POST", "/api/create_token", `{"role":"admin","workspaces":["*"]}`, "Authorization", "Bearer "+unknown, "Connection", dropped, anonymousHeader, "1")
 		checkRefusal(t, rep, 401, "unauthorized", nil)
 	}
-	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", withoutToken, "1", passedOn, "1"), 401, "unauthorized", nil)
-	// The handshake of a worker arrives whole: it fails only because the recorder of this test has no connection to hand over.
+	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", anonymousHeader, "1", forwardedHeader, "1"), 401, "unauthorized", nil)
+	// The handshake of a worker arrives whole: it fails only because the recorder of this test has
+	// no connection to hand over.
 	worker, _ := m.token(scheduler.RoleWorker, 0, "*")
 	if rep := ask(late, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
 		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); rep.Code != http.StatusNotImplemented {
@@ -70,7 +72,8 @@ func TestPassedOnWithoutToken(t *testing.T) {
 	}
 }
 
-// TestStreamEndsWhenItsNodeFallsBehind: its reader comes back and is passed on; otherwise it would wait for ever.
+// TestStreamEndsWhenItsNodeFallsBehind: its reader comes back and is passed on; otherwise it would
+// wait forever.
 func TestStreamEndsWhenItsNodeFallsBehind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// FuzzStrangers sends whole requests without a valid token: they change nothing, and no handler panics.
+// FuzzStrangers sends whole requests without a valid token: they change nothing, and no handler
+// panics.
 func FuzzStrangers(f *testing.F) {
 	m := newMemory(f)
 	m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
@@ -39,8 +40,9 @@ func FuzzStrangers(f *testing.F) {
 	})
 }
 
-// FuzzBodies sends any body to the routes that change something, as a client that may do everything: no handler panics or fails. A provider that is
-// to be added would be asked over the network, so that route is left out.
+// FuzzBodies sends any body to the routes that change something, as a client that may do
+// everything: no handler panics or fails. A provider that is to be added would be asked over the
+// network, so that route is left out.
 func FuzzBodies(f *testing.F) {
 	var posts []route
 	for _, to := range routes {

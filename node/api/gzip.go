@@ -9,42 +9,44 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// minZipped is the size from which a document is compressed: a smaller one fits into one packet anyway.
-const minZipped = 1400
+// minGzipSize is the size from which a document is compressed. A smaller one fits in one packet
+// anyway.
+const minGzipSize = 1400
 
-// zipping is a reply to a client that accepts gzip. Only documents are compressed (writeJSON): events have to leave at once, and blobs have
-// often been compressed by the programs that made them.
+// gzipResponse marks the response to a client that accepts gzip. Only documents are compressed (see
+// writeJSON): events must be sent immediately, and blobs are often compressed already.
 //
-// An attacker who sees the lengths of compressed replies can guess secrets in them if he has a browser ask for texts of his own beside them
-// (BREACH). Here his page gets no such reply: admit refuses what browsers ask for pages of other origins, and the cookie with the token is
+// An attacker who observes the lengths of compressed responses can guess secrets in them by making
+// a browser request attacker-chosen strings alongside them (BREACH). Here the attacker's page gets
+// no such response: admit refuses cross-origin browser requests, and the token cookie is
 // SameSite=Strict.
-type zipping struct{ http.ResponseWriter }
+type gzipResponse struct{ http.ResponseWriter }
 
-// Unwrap is for http.ResponseController.
-func (z zipping) Unwrap() http.ResponseWriter { return z.ResponseWriter }
+// Unwrap supports http.ResponseController.
+func (z gzipResponse) Unwrap() http.ResponseWriter { return z.ResponseWriter }
 
-func zippingIf(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
+func negotiateGzip(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-		return zipping{w}
+		return gzipResponse{w}
 	}
 	return w
 }
 
-// zippers are writers to use again: a new one takes almost a megabyte.
-var zippers = sync.Pool{New: func() any {
-	z, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // fails for unknown levels only
+// gzipWriters pools gzip writers, because a new one allocates almost a megabyte.
+var gzipWriters = sync.Pool{New: func() any {
+	z, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // fails only for unknown levels
 	return z
 }}
 
-// zipped compresses a body if the client of a reply accepts it, and says so in the headers.
-func zipped(w http.ResponseWriter, body []byte) []byte {
-	if _, accepts := w.(zipping); !accepts || len(body) < minZipped {
+// maybeGzip compresses body and sets Content-Encoding if the client accepts gzip.
+func maybeGzip(w http.ResponseWriter, body []byte) []byte {
+	if _, accepts := w.(gzipResponse); !accepts || len(body) < minGzipSize {
 		return body
 	}
 	w.Header().Set("Content-Encoding", "gzip")
 	var b bytes.Buffer
-	z := zippers.Get().(*gzip.Writer)
-	defer zippers.Put(z)
+	z := gzipWriters.Get().(*gzip.Writer)
+	defer gzipWriters.Put(z)
 	z.Reset(&b)
 	_, _ = z.Write(body) // a buffer takes everything
 	_ = z.Close()

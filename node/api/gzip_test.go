@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestCompressed: long documents are compressed for clients that accept it, short ones and those of other clients are not.
+// TestCompressed: long documents are compressed for clients that accept it, short ones and those of
+// other clients are not.
 func TestCompressed(t *testing.T) {
 	m := newMemory(t)
 	s, _ := m.server(nil)

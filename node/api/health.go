@@ -29,7 +29,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// discover says what this node is. version is that of the interface, as clients derive api_version from it.
+// discover describes this node. The version field is the API version, because clients derive
+// api_version from it.
 func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Discovery, error) {
 	sees, err := s.scope(r)
 	if err != nil {
@@ -39,11 +40,12 @@ func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Disc
 		Who: sees.by.String(), Role: sees.by.Role, Access: map[string][]string{"workspaces": sees.by.Workspaces}}, nil
 }
 
-// authority gives clients that know only its fingerprint what they need to check certificates by.
+// authority serves the CA certificate, so that clients that have only its fingerprint can verify
+// certificates.
 func (s *Server) authority(w http.ResponseWriter, r *http.Request) error {
 	known := s.Meshes()
 	i := slices.IndexFunc(known, func(f trust.Fingerprint) bool { return f.String() == r.URL.Query().Get("mesh") })
 	w.Header().Set("Content-Type", "application/x-pem-file")
-	_, _ = w.Write(s.Authority(known[max(0, i)])) // a client that is gone asks again
+	_, _ = w.Write(s.Authority(known[max(0, i)])) // a disconnected client retries
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// history shows what is archived of the project's runs.
+// history describes the project's archived runs.
 func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.History, error) {
 	sees, err := s.scope(r)
 	if err != nil {
@@ -38,7 +38,7 @@ func newHistoryDoc(v *state.View, sees scope) *apitype.History {
 		}
 		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
 		for p := range v.PacksOf(w.ID) {
-			rec.Removed += len(p.Gone())
+			rec.Removed += len(p.RemovedRuns())
 			if p.Runs == "" {
 				continue
 			}
@@ -68,8 +68,9 @@ func newHistoryDoc(v *state.View, sees scope) *apitype.History {
 	return doc
 }
 
-// setHistory changes how long finished runs stay in memory, always of the mesh, and what is kept of them: of the mesh, of a
-// workspace, or of one workflow of it. What is refused is refused as a whole.
+// setHistory changes how long finished runs stay in memory, which is always mesh-wide, and their
+// retention, which applies to the mesh, a workspace or one of its workflows. If any setting is
+// invalid, the whole request is refused.
 func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) (*apitype.OKResponse, error) {
 	workspace, workflow := req.WorkspaceID, req.Workflow
 	for _, field := range []string{"workspaceId", "workflow"} {

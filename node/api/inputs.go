@@ -19,14 +19,17 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxInputs is how many inputs the list shows; the header Coflux-Left-Off says how many more there are.
+// maxInputs is the maximum number of inputs listed. The Coflux-Left-Off header gives the number
+// omitted.
 const maxInputs = 10_000
 
-// inputStatus is an input as the run document shows it; Status is null while it is open.
+// inputStatus is an input as it appears in the run document. Status is null while the input is
+// open.
 type inputStatus struct {
 	Title  *string `json:"title"`
 	Status *string `json:"status"` // value or dismissed, null while it is open
-	// Answer is the beginning of the JSON text that was answered, EndedAt when that was, ms, and EndedBy who has answered or dismissed it.
+	// Answer is the beginning of the answer's JSON. EndedAt is when the input was answered or
+	// dismissed, in ms, and EndedBy is who did so.
 	Answer  string `json:"answer,omitempty"`
 	EndedAt int64  `json:"endedAt,omitempty"`
 	EndedBy string `json:"endedBy,omitempty"`
@@ -39,7 +42,7 @@ type answeredInput struct {
 	inputStatus
 }
 
-// maxFiles is how many assets are shown beside a question.
+// maxFiles is the maximum number of assets shown with a question.
 const maxFiles = 5
 
 // inputDoc is one input.
@@ -47,20 +50,22 @@ type inputDoc struct {
 	Key          *string                `json:"key"`
 	Template     string                 `json:"template"` // Markdown, with {name} for a placeholder
 	Placeholders map[string]*valueDoc   `json:"placeholders"`
-	Schema       *string                `json:"schema"` // JSON Schema as JSON text
+	Schema       *string                `json:"schema"` // JSON Schema, encoded as a string
 	Initial      json.RawMessage        `json:"initial"`
 	Title        *string                `json:"title"`
 	Actions      []string               `json:"actions"` // labels: respond, dismiss
 	Requires     map[string][]string    `json:"requires"`
 	CreatedAt    int64                  `json:"createdAt"`
 	Response     *apitype.InputResponse `json:"response"`
-	// Active says that an execution which is not over waits for it; only in topics.
+	// Active reports whether an unfinished execution is waiting for the input. It is set only in
+	// topics.
 	Active *bool `json:"active,omitempty"`
-	// Files are the latest assets of the run, the newest first, for those who have to decide; only in topics, and while the input is open.
+	// Files lists the run's latest assets, newest first, to help whoever has to answer. It is set
+	// only in topics, and only while the input is open.
 	Files []assetReference `json:"files,omitempty"`
 }
 
-// inputs lists what people are asked in a workspace: the open inputs that an execution waits for.
+// inputs lists the open inputs of a workspace that an execution is waiting for.
 func (s *Server) inputs(w http.ResponseWriter, r *http.Request) (map[string]apitype.InputSummary, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
@@ -88,12 +93,12 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 	return doc, left
 }
 
-// input shows one input as a topic.
+// input serves one input as a topic.
 func (s *Server) input(w http.ResponseWriter, r *http.Request) (*inputDoc, error) {
 	return s.showInput(w, r, r.PathValue("input"), true)
 }
 
-// getInput shows one input, asked with a body.
+// getInput serves the input named in the request body.
 func (s *Server) getInput(w http.ResponseWriter, r *http.Request, req *apitype.GetInputRequest) (*inputDoc, error) {
 	return s.showInput(w, r, req.InputID, false)
 }
@@ -107,7 +112,7 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, to
 	if err != nil {
 		return nil, err
 	}
-	reading.View, err = s.besideInput(r.Context(), reading.View, id)
+	reading.View, err = s.withInputRun(r.Context(), reading.View, id)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +136,8 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, to
 	return doc, nil
 }
 
-// plainValue reads an answer from where it lies; nil for null.
+// plainValue returns the JSON of an answer, loading it from its blob if necessary. It returns nil
+// for null.
 func (s *Server) plainValue(ctx context.Context, v *state.Value) (json.RawMessage, error) {
 	data := v.Data
 	if v.BlobKey != "" {
@@ -166,7 +172,7 @@ func newInputDoc(v *state.View, in *state.Input) *inputDoc {
 	return doc
 }
 
-// filesFor gives the latest assets of an input's run that were made in its workspace.
+// filesFor returns the latest assets of an input's run that were created in the input's workspace.
 func filesFor(v *state.View, in *state.Input) (files []assetReference) {
 	for e := range v.RunExecutions(in.Run, 0) {
 		if e.Workspace != in.Workspace {
@@ -186,13 +192,13 @@ func newInputStatus(v *state.View, in *state.Input) inputStatus {
 	if r := in.Response; r != nil {
 		out.Status, out.EndedAt, out.EndedBy = apitype.OrNil(r.Type.String()), r.CreatedAt, archive.Creator(v, r.CreatedBy)
 		if r.Value != nil {
-			out.Answer = cmp.Or(preview.FirstLine(string(r.Value.Data)), "…") // a long one is in a blob
+			out.Answer = cmp.Or(preview.FirstLine(string(r.Value.Data)), "…") // a long answer is stored in a blob
 		}
 	}
 	return out
 }
 
-// answeredOf are the questions of an execution that people have answered or dismissed.
+// answeredOf returns the questions of an execution that have been answered or dismissed.
 func answeredOf(v *state.View, e state.ExecutionID) (out []answeredInput) {
 	for in := range v.InputsOf(e) {
 		if in.Response != nil && in.Response.Type != state.ResponseCancelled {
@@ -202,7 +208,7 @@ func answeredOf(v *state.View, e state.ExecutionID) (out []answeredInput) {
 	return out
 }
 
-// inputsOf are the inputs that an execution submitted, those that were there already included.
+// inputsOf returns the inputs that an execution submitted, including those that already existed.
 func inputsOf(v *state.View, e state.ExecutionID) map[string]inputStatus {
 	doc := map[string]inputStatus{}
 	for in := range v.InputsOf(e) {
@@ -218,8 +224,8 @@ func inputsOf(v *state.View, e state.ExecutionID) map[string]inputStatus {
 	return doc
 }
 
-// besideInput gives the view with the run of an input beside, if that is archived.
-func (s *Server) besideInput(ctx context.Context, v *state.View, id string) (*state.View, error) {
+// withInputRun returns v extended with the input's run, if that run is archived.
+func (s *Server) withInputRun(ctx context.Context, v *state.View, id string) (*state.View, error) {
 	parsed, ok := state.ParseInputID(id)
 	if !ok {
 		return v, nil
@@ -227,21 +233,21 @@ func (s *Server) besideInput(ctx context.Context, v *state.View, id string) (*st
 	return s.Archive.Beside(ctx, v, parsed.Run)
 }
 
-// findInput is scope.input for a request that changes something: the local replica will do if it has the input, as all but its
-// response never changes.
+// findInput is like scope.input, for write requests. The local replica suffices if it has the
+// input, because everything but the response is immutable.
 func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 	sees, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	for _, stale := range []bool{true, false} {
 		reading, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return nil, err
 		}
-		view, err := s.besideInput(ctx, reading.View, id)
+		view, err := s.withInputRun(ctx, reading.View, id)
 		if err != nil {
 			return nil, err
 		}
@@ -253,14 +259,14 @@ func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 	return nil, notFound("input", id)
 }
 
-// respondInput answers an input with any JSON that its schema takes.
+// respondInput answers an input with any JSON that its schema accepts.
 func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apitype.RespondInputRequest) (*struct{}, error) {
 	q := &scheduler.RespondInput{Input: req.InputID, RequestID: req.RequestID}
 	in, err := s.findInput(r, q.Input)
 	if err != nil {
 		return nil, err
 	}
-	if in.Response == nil { // otherwise there is nothing to be checked: it is refused, or a repeat
+	if in.Response == nil { // otherwise the request is refused or a retry, so needs no validation
 		text := req.Value
 		if text == nil {
 			text = json.RawMessage("null")
@@ -280,7 +286,7 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apity
 	return &struct{}{}, err
 }
 
-// checkAnswer refuses what does not fit the schema of an input.
+// checkAnswer refuses an answer that does not match the input's schema.
 func checkAnswer(in *state.Input, text []byte) error {
 	if in.Schema == "" {
 		return nil

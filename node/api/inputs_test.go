@@ -128,7 +128,8 @@ func TestAnswering(t *testing.T) {
 	}
 }
 
-// TestAnswersOnce: a request that is sent again, as its reply was lost, is answered as the first time.
+// TestAnswersOnce: a request that is sent again, as its reply was lost, is answered as the first
+// time.
 func TestAnswersOnce(t *testing.T) {
 	t.Parallel()
 	m, s, _, run := asking(t)

@@ -15,9 +15,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// vouched gives the principal that the token of an OpenID provider names.
-func (s *Server) vouched(r *http.Request, text string) (by scheduler.Principal, err error) {
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+// authenticateOpenID returns the principal identified by a token from an OpenID provider.
+func (s *Server) authenticateOpenID(r *http.Request, text string) (by scheduler.Principal, err error) {
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	url := openid.IssuerOf(text)
 	issuer, err := s.issuer(ctx, func(v *state.View) *state.Issuer { return v.IssuerByURL(url) })
@@ -25,47 +25,49 @@ func (s *Server) vouched(r *http.Request, text string) (by scheduler.Principal, 
 		return by, err
 	}
 	if issuer == nil {
-		return by, unvouched(fmt.Sprintf("this mesh does not accept tokens of the issuer %s", fields.Quote(url)), "log in with another one, or have an administrator add the issuer: coflux issuers add")
+		return by, openIDError(fmt.Sprintf("this mesh does not accept tokens of the issuer %s", fields.Quote(url)), "log in with another one, or have an administrator add the issuer: coflux issuers add")
 	}
 	claims, err := s.claims(ctx, issuer, text)
 	if err != nil {
 		return by, err
 	}
-	host := s.calledAs(r)
-	meant, _ := claims.Texts("aud")
+	host := s.verifiedHost(r)
+	audiences, _ := claims.Texts("aud")
 	fits := func(audience string) bool {
 		if host == "" && strings.Contains(audience, "{host}") {
 			return false
 		}
-		return slices.Contains(meant, strings.ReplaceAll(audience, "{host}", host))
+		return slices.Contains(audiences, strings.ReplaceAll(audience, "{host}", host))
 	}
 	if !slices.ContainsFunc(issuer.Audiences, fits) {
 		hint := "ask the issuer for one with an audience that 'coflux issuers list' shows"
 		if host == "" {
 			hint += "; {host} in an audience stands only for names that the node has, and --allow-host gives it another one"
 		}
-		return by, unvouched(fmt.Sprintf("the token is meant for %s, and not for this mesh", fields.Quote(strings.Join(meant, ", "))), hint)
+		return by, openIDError(fmt.Sprintf("the token is meant for %s, and not for this mesh", fields.Quote(strings.Join(audiences, ", "))), hint)
 	}
-	return recognise(issuer, claims)
+	return principalFromClaims(issuer, claims)
 }
 
-// calledAs is the host and port that the client has called, or "" if the node does not have that name: a client can send any name, also that
-// of a stranger's machine for which its token was made.
-func (s *Server) calledAs(r *http.Request) string {
+// verifiedHost returns the host and port that the client requested, or "" if that is not a name of
+// this node. A client can send any name, including that of a foreign machine for which its token
+// was issued.
+func (s *Server) verifiedHost(r *http.Request) string {
 	switch {
-	case forwarded(r): // the other node has checked it
-		return r.Header.Get(calledHost)
-	case s.isCalled(r):
+	case forwarded(r): // the forwarding node has verified it
+		return r.Header.Get(verifiedHostHeader)
+	case s.isOwnHost(r):
 		return r.Host
 	}
 	return ""
 }
 
-func unvouched(message, hint string) error {
+func openIDError(message, hint string) error {
 	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: message, Hint: hint}
 }
 
-// issuer finds an issuer, which may have been added a moment ago at another node; nil if there is none.
+// issuer looks up an issuer, which may have just been added on another node. It returns nil if
+// there is none.
 func (s *Server) issuer(ctx context.Context, find func(*state.View) *state.Issuer) (*state.Issuer, error) {
 	for _, stale := range []bool{true, false} {
 		reading, err := s.State.Read(ctx, stale)
@@ -79,13 +81,13 @@ func (s *Server) issuer(ctx context.Context, find func(*state.View) *state.Issue
 	return nil, nil
 }
 
-// claims is what a token says, if the issuer has signed it. An unknown key may be a new one, and a known one may have been withdrawn, so the
-// issuer is asked for its keys now and then.
+// claims verifies the issuer's signature on a token and returns its claims. An unknown key may be
+// new and a known key may have been revoked, so the issuer's keys are refreshed from time to time.
 func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (claims openid.Claims, err error) {
 	sources := []func() (openid.Keys, error){
 		func() (openid.Keys, error) { return i.Keys, nil },
 		func() (openid.Keys, error) {
-			reading, err := s.State.Read(ctx, false) // another node may have asked the issuer
+			reading, err := s.State.Read(ctx, false) // another node may have fetched the keys
 			if err != nil || reading.View.Issuer(i.ID) == nil {
 				return nil, err
 			}
@@ -97,22 +99,22 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (clai
 		sources = sources[:1]
 	}
 	for _, source := range sources {
-		keys, unasked := source()
-		if isBehind(unasked) {
-			return nil, unasked
+		keys, fetchErr := source()
+		if isBehind(fetchErr) {
+			return nil, fetchErr
 		}
-		if unasked != nil {
-			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be checked: " + unasked.Error(), Hint: "try again when this node can reach the issuer, or ask another node"}
+		if fetchErr != nil {
+			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be checked: " + fetchErr.Error(), Hint: "try again when this node can reach the issuer, or ask another node"}
 		}
 		if claims, err = keys.Verify(ctx, i.URL, text); !errors.Is(err, openid.ErrUnknownKey) {
 			break
 		}
 	}
 	if err != nil {
-		return nil, unvouched("the token of the issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
+		return nil, openIDError("the token of the issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
 	}
 	if !i.Fixed && s.providers.Due(i.URL) {
-		s.aside(func(ctx context.Context) {
+		s.runInBackground(func(ctx context.Context) {
 			if _, err := s.renewKeys(ctx, i); err != nil {
 				s.Logger.Warn("an issuer was asked for its keys in vain, and the old ones stay in use", "error", err)
 			}
@@ -121,9 +123,10 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (clai
 	return claims, nil
 }
 
-// renewKeys asks an issuer for its keys, unless that was done a moment ago, and keeps them for all nodes.
+// renewKeys fetches an issuer's keys, unless they were fetched very recently, and stores them for
+// all nodes.
 func (s *Server) renewKeys(ctx context.Context, i *state.Issuer) (openid.Keys, error) {
-	keys, err := s.providers.News(ctx, i.URL)
+	keys, err := s.providers.UnstoredKeys(ctx, i.URL)
 	if err != nil || keys == nil {
 		return nil, err
 	}
@@ -131,34 +134,35 @@ func (s *Server) renewKeys(ctx context.Context, i *state.Issuer) (openid.Keys, e
 		s.Logger.Warn("the keys of an issuer were not saved for the other nodes", "issuer", i.URL, "error", err)
 		return keys, nil
 	}
-	s.providers.Kept(i.URL)
+	s.providers.MarkStored(i.URL)
 	return keys, nil
 }
 
-// aside does something that no request waits for, and that ends with the server.
-func (s *Server) aside(do func(context.Context)) {
+// runInBackground runs do in a goroutine that no request waits for. Its context is cancelled when
+// the server stops.
+func (s *Server) runInBackground(do func(context.Context)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stop.Err() == nil {
 		s.open.Go(func() {
-			ctx, cancel := context.WithTimeout(s.stop, decideTime)
+			ctx, cancel := context.WithTimeout(s.stop, decideTimeout)
 			defer cancel()
 			do(ctx)
 		})
 	}
 }
 
-// recognise gives the principal of a token that was checked.
-func recognise(i *state.Issuer, claims openid.Claims) (scheduler.Principal, error) {
+// principalFromClaims returns the principal for the claims of a verified token.
+func principalFromClaims(i *state.Issuer, claims openid.Claims) (scheduler.Principal, error) {
 	user := claims.Text("sub")
 	if !fields.PlainText.MatchString(user) {
-		return scheduler.Principal{}, unvouched("the token does not say whose it is: its claim sub is missing or unusable", "the issuer has to set it")
+		return scheduler.Principal{}, openIDError("the token does not say whose it is: its claim sub is missing or unusable", "the issuer has to set it")
 	}
 	name := claims.Text("email")
 	if !fields.PlainText.MatchString(name) || len(name) > fields.MaxName {
 		name = user[:min(len(user), fields.MaxName)]
 	}
-	by, err := scheduler.Recognise(i, user, strings.ToValidUTF8(name, ""), claims.Texts)
+	by, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Texts)
 	by.Until = claims.Expires().UnixMilli()
 	return by, err
 }
@@ -180,7 +184,8 @@ func (s *Server) issuers(w http.ResponseWriter, r *http.Request) ([]apitype.Issu
 	return doc, nil
 }
 
-// addIssuer asks the provider for its keys, unless they are given, so that a wrong address is noticed at once.
+// addIssuer adds an issuer. Unless the request supplies the keys, it fetches them from the
+// provider, so that a wrong URL is detected immediately.
 func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.AddIssuerRequest) error {
 	q := &scheduler.AddIssuer{URL: req.URL, ClientID: req.ClientID, Audiences: req.Audiences}
 	for _, g := range req.Grants {
@@ -212,11 +217,11 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.
 	if err := s.changeIssuers(w, r, q); err != nil {
 		return err
 	}
-	s.providers.Kept(q.URL)
+	s.providers.MarkStored(q.URL)
 	return nil
 }
 
-// issuerSecret is the name under which the client secret for an issuer is encrypted.
+// issuerSecret returns the name under which an issuer's client secret is encrypted.
 func issuerSecret(url string) string { return "issuer " + url }
 
 func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apitype.RemoveIssuerRequest) error {
@@ -237,5 +242,5 @@ func (s *Server) changeIssuers(w http.ResponseWriter, r *http.Request, q schedul
 	if _, err := s.decideFor(w, r, q); err != nil {
 		return err
 	}
-	return s.settled(r.Context(), w)
+	return s.waitApplied(r.Context(), w)
 }

@@ -62,7 +62,8 @@ func edKey(t *testing.T, id string) jose.JSONWebKey {
 	return jose.JSONWebKey{Key: private, KeyID: id, Algorithm: "EdDSA"}
 }
 
-// sign makes a token for ann and this mesh that is valid for an hour, but for what changes says; nil removes a claim.
+// sign makes a token for ann and this mesh that is valid for an hour, but for what changes says;
+// nil removes a claim.
 func (i *issuer) sign(key any, id string, algorithm jose.SignatureAlgorithm, changes map[string]any) string {
 	i.t.Helper()
 	claims := map[string]any{"iss": i.url, "sub": "ann", "aud": "mesh", "exp": time.Now().Add(time.Hour).Unix(), "groups": []string{"dev", "ops"}}
@@ -153,7 +154,8 @@ func TestTokensOfIssuers(t *testing.T) {
 	}
 }
 
-// TestNewKeysOfIssuers: a new key is found at once, but requests cannot make the node ask the issuer again and again.
+// TestNewKeysOfIssuers: a new key is found at once, but requests cannot make the node ask the
+// issuer again and again.
 func TestNewKeysOfIssuers(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
@@ -203,7 +205,8 @@ func TestIssuersWithoutNetwork(t *testing.T) {
 	}
 }
 
-// TestUsersOfIssuers: what a user may do follows from the claims; the user is named, and stays out once the issuer is removed.
+// TestUsersOfIssuers: what a user may do follows from the claims; the user is named, and stays out
+// once the issuer is removed.
 func TestUsersOfIssuers(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
@@ -270,7 +273,8 @@ func TestIssuersOfProjects(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/topics/issuers", "", user...), 403, "forbidden", nil)
 }
 
-// TestPassedOnTokensOfIssuers: the node that leads looks at the token again, with the host that the client has called.
+// TestPassedOnTokensOfIssuers: the node that leads looks at the token again, with the host that the
+// client has called.
 func TestPassedOnTokensOfIssuers(t *testing.T) {
 	t.Parallel()
 	_, leader, root := withTokens(t)
@@ -287,10 +291,10 @@ func TestPassedOnTokensOfIssuers(t *testing.T) {
 	// A token that was made for another machine is of no use here, whatever host the client names.
 	stolen := as(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:stranger:7777"}))
 	for _, at := range []*Server{leader, late} {
-		checkRefusal(t, ask(at, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", calledHost, "stranger:7777")...), 401, "unauthorized", nil)
+		checkRefusal(t, ask(at, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", verifiedHostHeader, "stranger:7777")...), 401, "unauthorized", nil)
 	}
 	// A client cannot say by itself what host it has called.
-	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", append(token, calledHost, "node2:7777")...), 401, "unauthorized", nil)
+	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", append(token, verifiedHostHeader, "node2:7777")...), 401, "unauthorized", nil)
 }
 
 // TestLogoutEndsLogin: the token of a login with a provider is of no use any more, and others are.

@@ -11,15 +11,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// JoinUses and JoinFor are how many machines may join with a token, and for how long, unless the request says otherwise.
+// DefaultJoinUses and DefaultJoinTTL are the default number of machines that may join with a token,
+// and the token's default lifetime.
 const (
-	JoinUses = 10
-	JoinFor  = time.Hour
+	DefaultJoinUses = 10
+	DefaultJoinTTL  = time.Hour
 )
 
-// createJoinToken lets machines join the mesh.
+// createJoinToken creates a token with which machines can join the mesh.
 func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateJoinTokenRequest) (*apitype.JoinToken, error) {
-	uses, seconds := valueOr(req.Uses, JoinUses), valueOr(req.TTL, int64(JoinFor/time.Second))
+	uses, seconds := valueOr(req.Uses, DefaultJoinUses), valueOr(req.TTL, int64(DefaultJoinTTL/time.Second))
 	if seconds < 1 || seconds > 1<<32 {
 		b.Invalid("ttl", "1 to 4294967296 seconds")
 	}

@@ -16,25 +16,27 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Entries are log lines, or points of metrics, in the journals of all nodes.
+// Entries provides access to the log lines or metric points in the journals of all nodes.
 type Entries interface {
 	Query(ctx context.Context, q journal.Query) (journal.Page, error)
-	// Signal fires when there may be new entries of a run, until the returned function is called.
+	// Signal returns a channel that fires when a run may have new entries, and a function that
+	// unsubscribes.
 	Signal(run string) (<-chan struct{}, func())
-	// Append keeps entries of a worker, a batch that comes again once. It may hold the caller back.
+	// Append stores entries from a worker. A repeated batch is stored only once. Append may block
+	// to apply backpressure.
 	Append(batch string, entries []journal.Entry) error
 }
 
-// entrySource is where entries come from, and how they are written.
+// entrySource is a source of entries together with their response encoding.
 type entrySource struct {
 	Entries
 	write func([]journal.Entry) any
 	page  func(entries any, cursor *string, page journal.Page) any // around what write gave
-	// narrow leaves out more, as the state is at that moment. It may be nil.
+	// narrow restricts the query further, based on the current state. It may be nil.
 	narrow func(ctx context.Context, q *journal.Query) error
 }
 
-// Query narrows the query first.
+// Query applies narrow and then runs the query.
 func (s entrySource) Query(ctx context.Context, q journal.Query) (journal.Page, error) {
 	if s.narrow != nil {
 		if err := s.narrow(ctx, &q); err != nil {
@@ -44,28 +46,28 @@ func (s entrySource) Query(ctx context.Context, q journal.Query) (journal.Page, 
 	return s.Entries.Query(ctx, q)
 }
 
-// searchTime is how long a search in journals may take; a client gives up later.
-const searchTime = 10 * time.Second
+// searchTimeout limits a journal search. It is shorter than the client's timeout.
+const searchTimeout = 10 * time.Second
 
-// entries answers with what the executions of a run said or recorded, or streams it.
+// entries serves or streams the log lines or metric points of a run's executions.
 func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query, from entrySource) error {
-	if err := s.mayRead(r, &q); err != nil {
+	if err := s.authorizeQuery(r, &q); err != nil {
 		return err
 	}
 	if wantsStream(r) {
 		return s.streamEntries(w, r, q, from)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), searchTime)
+	ctx, cancel := context.WithTimeout(r.Context(), searchTimeout)
 	defer cancel()
 	page, err := from.Query(ctx, q)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTime),
+		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTimeout),
 			Hint: "search for less: one execution, a higher level, a later start, or a simpler pattern"}
 	}
 	if err != nil {
 		return err
 	}
-	if page.Back { // the reply is in the order of time
+	if page.Back { // the response is in chronological order
 		slices.Reverse(page.Entries)
 	}
 	var cursor *string
@@ -77,21 +79,22 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 	return nil
 }
 
-// mayRead refuses a run that the caller may not see, and leaves out the lines of workspaces that the caller may not see.
-func (s *Server) mayRead(r *http.Request, q *journal.Query) error {
-	hidden, err := s.hidden(r, q.RunID)
+// authorizeQuery refuses a run that the caller may not see, and restricts q to the workspaces that
+// the caller may see.
+func (s *Server) authorizeQuery(r *http.Request, q *journal.Query) error {
+	hidden, err := s.isRunHidden(r, q.RunID)
 	if err != nil {
 		return err
 	}
 	if hidden {
 		return notFound("run", q.RunID)
 	}
-	q.Workspaces, err = s.visible(r, q.Workspaces)
+	q.Workspaces, err = s.visibleWorkspaces(r, q.Workspaces)
 	return err
 }
 
-// listOf splits a list with commas.
-func listOf(text string) (out []string) {
+// splitCommas splits a comma-separated list, dropping empty elements.
+func splitCommas(text string) (out []string) {
 	for part := range strings.SplitSeq(text, ",") {
 		if part != "" {
 			out = append(out, part)
@@ -100,23 +103,25 @@ func listOf(text string) (out []string) {
 	return out
 }
 
-// streamEntries sends what exists and then what arrives, until the client goes or the node stops.
+// streamEntries sends the existing entries and then new ones, until the client disconnects or the
+// node stops.
 func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal.Query, from entrySource) error {
-	ctx, done, err := s.stream(r)
+	ctx, done, err := s.beginStream(r)
 	if err != nil {
 		return err
 	}
 	defer done()
-	signal, cancel := from.Signal(q.RunID) // before the first look, so that nothing falls in between
+	signal, cancel := from.Signal(q.RunID) // subscribe before the first query, to miss nothing
 	defer cancel()
-	// A stream ignores "after", as in Coflux 0.11; "cursor" is how our clients go on after a broken connection.
+	// A stream ignores "after", as in Coflux 0.11. Our clients use "cursor" to resume after a
+	// broken connection.
 	q.After, q.Bytes = journal.Cursor(r.URL.Query().Get("cursor")), eventBytes
 	page, err := from.Query(ctx, q)
 	if err != nil {
 		return err
 	}
-	out := newEvents(w)
-	err = out.sendWith(string(page.Cursor), from.write(page.Entries))
+	out := newEventWriter(w)
+	err = out.sendWithCursor(string(page.Cursor), from.write(page.Entries))
 	for last := time.Now(); err == nil; {
 		if page.Cursor != "" {
 			q.After = page.Cursor
@@ -132,17 +137,17 @@ func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal
 		}
 		switch {
 		case len(page.Entries) > 0:
-			err, last = out.sendWith(string(page.Cursor), from.write(page.Entries)), time.Now()
-		case time.Since(last) >= aliveEvery:
-			err, last = out.alive(), time.Now()
+			err, last = out.sendWithCursor(string(page.Cursor), from.write(page.Entries)), time.Now()
+		case time.Since(last) >= keepAliveInterval:
+			err, last = out.keepAlive(), time.Now()
 		}
 	}
-	return nil // the client is gone, too slow, or the logs cannot be read now: it comes back
+	return nil // client gone or too slow, or logs unreadable; the client reconnects
 }
 
-// waitSignal waits for a signal, for the time to say that the stream lives, or for the end of ctx.
+// waitSignal blocks until a signal arrives, a keep-alive is due, or ctx is done.
 func waitSignal(ctx context.Context, signal <-chan struct{}) {
-	t := time.NewTimer(aliveEvery)
+	t := time.NewTimer(keepAliveInterval)
 	defer t.Stop()
 	select {
 	case <-signal:
@@ -151,15 +156,16 @@ func waitSignal(ctx context.Context, signal <-chan struct{}) {
 	}
 }
 
-// maxOrigin is the length that the origin of a line may have. It and the number are our own worker's: they tell a line that
-// comes twice by different nodes.
+// maxOrigin is the maximum length of a line's origin. Our own worker sets the origin and the
+// sequence number, which identify a line that arrives twice through different nodes.
 const maxOrigin = 64
 
-func notKept(err error) error {
+func appendError(err error) error {
 	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be kept now: " + err.Error(), Hint: "send them again"}
 }
 
-// checkEntries refuses entries of what is no execution of a run of the caller's project, and fills in what was left out.
+// checkEntries refuses entries that do not belong to an execution of a run in the caller's project,
+// and fills in omitted fields.
 func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, entries []journal.Entry) error {
 	runs := map[string]bool{} // that were looked at
 	for i, e := range entries {
@@ -182,7 +188,7 @@ func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, e
 			continue
 		}
 		runs[e.RunID] = true
-		if hidden, err := s.hidden(r, e.RunID); err != nil {
+		if hidden, err := s.isRunHidden(r, e.RunID); err != nil {
 			return err
 		} else if hidden {
 			return notFound("run", e.RunID)
@@ -191,19 +197,19 @@ func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, e
 	return b.Err()
 }
 
-// visible are the workspaces of which entries may be shown, among those that are asked for; none stands for all. Steps of a run may have
-// been repeated in other workspaces than its own.
-func (s *Server) visible(r *http.Request, asked []string) (ids []string, err error) {
+// visibleWorkspaces returns the requested workspaces whose entries the caller may see. An empty
+// list means all. Steps of a run may have been rerun in workspaces other than the run's own.
+func (s *Server) visibleWorkspaces(r *http.Request, requested []string) (ids []string, err error) {
 	sees, err := s.scope(r)
 	if err != nil || sees.by.SeesAll(sees.project) {
-		return asked, err
+		return requested, err
 	}
 	reading, err := s.State.Read(r.Context(), true)
 	if err != nil {
 		return nil, err
 	}
 	for w := range reading.View.AllWorkspaces(sees.project) {
-		if sees.by.Sees(w.Project, w.Name) && (len(asked) == 0 || slices.Contains(asked, w.ID)) {
+		if sees.by.Sees(w.Project, w.Name) && (len(requested) == 0 || slices.Contains(requested, w.ID)) {
 			ids = append(ids, w.ID)
 		}
 	}
@@ -213,14 +219,14 @@ func (s *Server) visible(r *http.Request, asked []string) (ids []string, err err
 	return ids, nil
 }
 
-// hidden tells whether a run belongs to another project. One that is not known here yet is asked for with a quorum, as
-// other nodes may have its lines already.
-func (s *Server) hidden(r *http.Request, run string) (bool, error) {
+// isRunHidden reports whether a run belongs to another project. If the run is not yet known
+// locally, it uses a quorum read, because other nodes may already have the run's lines.
+func (s *Server) isRunHidden(r *http.Request, run string) (bool, error) {
 	sees, err := s.scope(r)
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	for _, stale := range []bool{true, false} {
 		reading, err := s.State.Read(ctx, stale)

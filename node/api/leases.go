@@ -9,20 +9,22 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// loseNode takes a person's word that a machine is off, so that nothing waits for what it ran.
+// loseNode accepts an operator's assertion that a machine is off, so that nothing waits for the
+// work it was running.
 func (s *Server) loseNode(w http.ResponseWriter, r *http.Request, req *apitype.LoseNodeRequest) error {
 	_, err := s.decideFor(w, r, &scheduler.LoseNode{Node: req.Node})
 	return err
 }
 
-// setLease changes how long executions may be without contact unless their tasks say otherwise.
+// setLease changes how long executions may be out of contact, unless their tasks override it.
 func (s *Server) setLease(w http.ResponseWriter, r *http.Request, req *apitype.SetLeaseRequest) error {
 	lease := cmp.Or(req.Lease, scheduler.LongLease)
 	_, err := s.decideFor(w, r, &scheduler.PutSetting{Name: state.SettingLease, Value: lease})
 	return err
 }
 
-// silentSince is since when the agent that runs an execution is out of contact, nil while it is not.
+// silentSince returns when contact was lost with the agent that runs an execution, or nil if the
+// agent is in contact.
 func silentSince(v *state.View, e *state.Execution) *int64 {
 	if e.Result != nil || e.Session == "" {
 		return nil

@@ -11,14 +11,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// sessionTime is how long a browser stays logged in, if its token lasts that long.
-const sessionTime = 30 * 24 * time.Hour
+// sessionTTL is how long a browser stays logged in, provided that its token is valid that long.
+const sessionTTL = 30 * 24 * time.Hour
 
-// cookieName differs between meshes, because a browser sends the cookies of a host to all of its ports.
+// cookieName returns the name of the login cookie. It differs between meshes, because a browser
+// sends a host's cookies to all of its ports.
 func cookieName(mesh trust.Fingerprint) string { return "coflux-" + hex.EncodeToString(mesh[:4]) }
 
-// bearer is the token that a request bears, "" for none: that of the header, or else that with which a browser has logged in. Where no
-// token is needed, what a browser remembers does not count, unless the request names a link.
+// bearer returns the request's token from the Authorization header or else the login cookie, or ""
+// if there is none. If the node requires no token, cookies are ignored unless the request names a
+// link.
 func (s *Server) bearer(r *http.Request) string {
 	if header := r.Header.Get("Authorization"); header != "" {
 		text, _ := strings.CutPrefix(header, "Bearer ")
@@ -33,7 +35,7 @@ func (s *Server) bearer(r *http.Request) string {
 	if !s.NeedsToken {
 		return ""
 	}
-	for _, mesh := range s.Meshes() { // it may have logged in before the mesh got its present secret
+	for _, mesh := range s.Meshes() { // the login may predate the current mesh secret
 		if cookie, err := r.Cookie(cookieName(mesh)); err == nil {
 			return cookie.Value
 		}
@@ -41,23 +43,24 @@ func (s *Server) bearer(r *http.Request) string {
 	return ""
 }
 
-// login makes a browser send the token from now on, in a cookie that its pages cannot read.
+// login stores the token in an HttpOnly cookie, which the browser sends with later requests.
 func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.LoginRequest) (*apitype.LoginResponse, error) {
-	asked := r.Clone(r.Context())
-	asked.Header.Set("Authorization", "Bearer "+req.Token)
-	by, err := s.authenticate(asked)
+	authReq := r.Clone(r.Context())
+	authReq.Header.Set("Authorization", "Bearer "+req.Token)
+	by, err := s.authenticate(authReq)
 	if err != nil {
 		return nil, err
 	}
-	noteOf(r).by(by)
+	auditRecordOf(r).setPrincipal(by)
 	if by.IsLink() {
-		return nil, onlyALink()
+		return nil, linkTokenError()
 	}
-	http.SetCookie(w, cookie(s.Meshes()[0], req.Token, int(sessionTime/time.Second)))
+	http.SetCookie(w, cookie(s.Meshes()[0], req.Token, int(sessionTTL/time.Second)))
 	return &apitype.LoginResponse{Who: by.String(), Role: by.Role}, nil
 }
 
-// logout makes a browser forget its token. A token that was made for a login with a provider is revoked, as only this browser has it.
+// logout clears the login cookie. A token created for a provider login is also revoked, since only
+// this browser has it.
 func (s *Server) logout(w http.ResponseWriter, r *http.Request) error {
 	if by, err := s.authenticate(r); err == nil && by.Issuer != "" && by.Token != "" {
 		if _, err := s.State.Decide(r.Context(), &scheduler.RevokeToken{Token: by.Token}); err != nil {

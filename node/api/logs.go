@@ -13,31 +13,33 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// logsPage is the document of /logs.
+// logsPage is the response of /logs.
 type logsPage struct {
 	Logs   []logEntry `json:"logs"`
-	Cursor *string    `json:"cursor"` // gives what comes behind, as the parameter after; null if there was nothing
-	// Earlier gives the lines before these, as the parameter before. Only replies to last have it, if something is left there.
+	Cursor *string    `json:"cursor"` // pass as after for the next page; null if there were no lines
+	// Earlier is the value of the before parameter that fetches the preceding lines. It is set only
+	// in responses to last, if earlier lines remain.
 	Earlier journal.Cursor `json:"earlier,omitempty"`
-	// Later gives what comes behind, as the parameter after, where cursor is null. Of the replies to last, only the first one has it.
+	// Later is the value of the after parameter that fetches the following lines when cursor is
+	// null. Among the responses to last, only the first has it.
 	Later journal.Cursor `json:"later,omitempty"`
-	More  bool           `json:"more,omitempty"` // some lines that exist already were not looked at: go on with earlier or later
-	// Reached is up to which time a search has come that is not over, in ms since 1970.
+	More  bool           `json:"more,omitempty"` // some existing lines were not scanned; continue with earlier or later
+	// Reached is the timestamp that an incomplete search has reached, in ms since 1970.
 	Reached int64 `json:"reached,omitempty"`
-	Silent  int   `json:"silent,omitempty"` // how many nodes have not answered: lines that only they have are missing
+	Silent  int   `json:"silent,omitempty"` // number of nodes that did not respond; lines that only they have are missing
 }
 
 type logEntry struct {
-	ID          string              `json:"id,omitempty"` // no other line of the run has it
+	ID          string              `json:"id,omitempty"` // unique within the run
 	ExecutionID string              `json:"executionId"`
 	WorkspaceID string              `json:"workspaceId"`
 	Timestamp   int64               `json:"timestamp"`
 	Level       int                 `json:"level"`    // 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
-	Template    *string             `json:"template"` // the text, in which {name} stands for a value
+	Template    *string             `json:"template"` // the message, with {name} placeholders for values
 	Values      map[string]valueDoc `json:"values"`
 }
 
-// logs answers with the log lines of a run, or streams them.
+// logs serves or streams the log lines of a run.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 	q, err := logQuery(r)
 	if err != nil {
@@ -46,7 +48,8 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 	return s.entries(w, r, q, s.logLines(r))
 }
 
-// logLines are the lines that a request asks for, of some steps if it names them.
+// logLines returns the source of the requested log lines, restricted to certain steps if the
+// request names them.
 func (s *Server) logLines(r *http.Request) entrySource {
 	from := entrySource{Entries: s.Logs,
 		write: func(entries []journal.Entry) any { return newLogEntries(entries) },
@@ -78,7 +81,7 @@ func newLogsPage(entries []logEntry, cursor *string, page journal.Page) logsPage
 	return doc
 }
 
-// postLogs keeps lines that a worker's bodies said. The batch's id, if it has one, makes a repeat harmless.
+// postLogs stores log lines from a worker's tasks. The optional batch id makes retries idempotent.
 func (s *Server) postLogs(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.PostLogsRequest) (*apitype.OKResponse, error) {
 	if _, err := s.project(r); err != nil {
 		return nil, err
@@ -89,7 +92,7 @@ func (s *Server) postLogs(w http.ResponseWriter, r *http.Request, b *fields.Obje
 		return nil, err
 	}
 	if err := s.Logs.Append(req.Batch, entries); err != nil {
-		return nil, notKept(err)
+		return nil, appendError(err)
 	}
 	return &apitype.OKResponse{OK: true}, nil
 }
@@ -103,7 +106,7 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	if !fields.PlainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
 	}
-	q.Workspaces = listOf(values.Get("workspaces"))
+	q.Workspaces = splitCommas(values.Get("workspaces"))
 	q.After = journal.Cursor(values.Get("after"))
 	q.Grep = values.Get("grep")
 	level, err := fields.IntParam(r.URL.Query(), "level", 0, 0, 5)
@@ -114,11 +117,11 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	if q.From, err = fields.IntParam(r.URL.Query(), "from", 0, 0, 1<<53); err != nil {
 		return q, err
 	}
-	return q, backQuery(r, &q)
+	return q, parseTailQuery(r, &q)
 }
 
-// backQuery reads the parameters of a request that begins at the end.
-func backQuery(r *http.Request, q *journal.Query) error {
+// parseTailQuery parses the parameters of a request that reads backward from the end of the log.
+func parseTailQuery(r *http.Request, q *journal.Query) error {
 	last, err := fields.IntParam(r.URL.Query(), "last", 0, 1, journal.MaxPage)
 	if err != nil {
 		return err
@@ -126,11 +129,11 @@ func backQuery(r *http.Request, q *journal.Query) error {
 	if q.Until, err = fields.IntParam(r.URL.Query(), "until", 0, 0, 1<<53); err != nil {
 		return err
 	}
-	patience, err := fields.IntParam(r.URL.Query(), "patience", 0, 1, searchTime.Milliseconds())
+	timeoutMs, err := fields.IntParam(r.URL.Query(), "patience", 0, 1, searchTimeout.Milliseconds())
 	if err != nil {
 		return err
 	}
-	q.Patience = time.Duration(patience) * time.Millisecond
+	q.Timeout = time.Duration(timeoutMs) * time.Millisecond
 	before := r.URL.Query().Get("before")
 	switch {
 	case last > 0 && q.After != "":
@@ -155,7 +158,7 @@ func newLogEntries(entries []journal.Entry) []logEntry {
 	return out
 }
 
-// lineID is "" for lines that a build before numbered ones has kept.
+// lineID returns the id of a log line, or "" if it was stored by a build that did not number lines.
 func lineID(e journal.Entry) string {
 	if e.Origin == "" {
 		return ""
@@ -169,15 +172,15 @@ func newLogValue(v journal.Value) valueDoc {
 		out.Data = rawJSON(v.Data)
 	}
 	var references []json.RawMessage
-	_ = json.Unmarshal(v.References, &references) // what is no list has no references
+	_ = json.Unmarshal(v.References, &references) // anything but a list means no references
 	for _, raw := range references {
 		out.References = append(out.References, newLogReference(raw))
 	}
 	return out
 }
 
-// newLogReference turns the array in which executors write a reference into an object; anything
-// else stays as it is.
+// newLogReference converts a reference from the array form that executors write to an object.
+// Anything else is returned unchanged.
 func newLogReference(raw json.RawMessage) any {
 	var kind, format, key string
 	var size int64

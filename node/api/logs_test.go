@@ -19,7 +19,7 @@ func TestQueriesOfLogs(t *testing.T) {
 	for query, want := range map[string]journal.Query{
 		"last=50":                              {Back: true, Limit: 50},
 		"last=50&before=7&until=9":             {Back: true, Limit: 50, After: "7", Until: 9},
-		"after=7&patience=500":                 {After: "7", Patience: 500e6},
+		"after=7&patience=500":                 {After: "7", Timeout: 500e6},
 		"steps=1":                              {Steps: journal.Steps{{1, 2}}},
 		"steps=2&level=3":                      {Steps: journal.Steps{{2, 2}}, Level: 3},
 		"steps=1/shop.flows/pay":               {Steps: journal.Steps{{2, 2}}},

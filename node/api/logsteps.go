@@ -10,10 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// stepsUnder finds a step, given by its number, and all that it has called. NUMBER/MODULE/TARGET are only those of its calls that were for one target, and
-// what these have called.
-func (s *Server) stepsUnder(ctx context.Context, run, named string) (journal.Steps, error) {
-	text, target, calls := strings.Cut(named, "/")
+// stepsUnder returns the step with a given number and all of its descendants. The form
+// NUMBER/MODULE/TARGET selects only that step's calls to one target, and their descendants.
+func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.Steps, error) {
+	text, target, calls := strings.Cut(selector, "/")
 	top, err := strconv.Atoi(text)
 	if err != nil || top < 1 || calls && !strings.Contains(target, "/") {
 		return nil, invalid("steps", "invalid", "parameter steps takes the number of a step, or NUMBER/MODULE/TARGET for those that it has called of one target")
@@ -34,7 +34,7 @@ func (s *Server) stepsUnder(ctx context.Context, run, named string) (journal.Ste
 	}
 	under := map[int]bool{}
 	found := journal.Steps{}
-	for step := range v.Steps(run) { // a step comes after the one that has called it
+	for step := range v.Steps(run) { // a step always follows its caller
 		parent, _ := state.ParseExecutionID(step.Parent)
 		if !wanted(step, parent.Step) && !under[parent.Step] {
 			continue
@@ -46,7 +46,7 @@ func (s *Server) stepsUnder(ctx context.Context, run, named string) (journal.Ste
 			found = append(found, [2]int{step.Number, step.Number})
 		}
 	}
-	if len(found) == 0 { // an empty list would stand for all
+	if len(found) == 0 { // an empty list would select all steps
 		found = journal.Steps{{math.MaxInt, math.MaxInt}}
 	}
 	return found, nil

@@ -14,10 +14,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// levelNames are the levels 0 to 5.
+// levelNames holds the names of levels 0 to 5.
 var levelNames = []string{"debug", "stdout", "info", "stderr", "warning", "error"}
 
-// logText writes the log of a run as a text file, page by page. A file that cannot be finished breaks off, so that the client knows.
+// logText serves the log of a run as a text file, page by page. If it cannot finish, it aborts the
+// connection so that the client detects the truncation.
 func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 	q, err := logQuery(r)
 	if err != nil {
@@ -26,10 +27,10 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 	if q.Back {
 		return invalid("last", "invalid", "a text begins with the first line: leave last out")
 	}
-	if err := s.mayRead(r, &q); err != nil {
+	if err := s.authorizeQuery(r, &q); err != nil {
 		return err
 	}
-	ctx, done, err := s.stream(r)
+	ctx, done, err := s.beginStream(r)
 	if err != nil {
 		return err
 	}
@@ -44,12 +45,12 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 	text := logWriter{out: bufio.NewWriter(w), names: map[string]string{}}
 	control := http.NewResponseController(w)
 	for {
-		_ = control.SetWriteDeadline(time.Now().Add(time.Minute)) // not every writer of a test can
+		_ = control.SetWriteDeadline(time.Now().Add(time.Minute)) // some test writers do not support deadlines
 		if err := s.writeLines(ctx, &text, page.Entries); err != nil {
 			panic(http.ErrAbortHandler)
 		}
 		if !page.More {
-			if len(r.URL.Query()) == 1 { // the whole log of a failure has the failure
+			if len(r.URL.Query()) == 1 { // the unfiltered log of a failed run includes the failure
 				s.writeFailure(ctx, &text, q.RunID)
 			}
 			return nil
@@ -61,10 +62,10 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 	}
 }
 
-// logWriter writes log lines for people.
+// logWriter writes log lines in human-readable form.
 type logWriter struct {
 	out   *bufio.Writer
-	names map[string]string // what stands for an execution
+	names map[string]string // display names by execution id
 }
 
 func (s *Server) writeLines(ctx context.Context, to *logWriter, entries []journal.Entry) error {
@@ -88,7 +89,7 @@ func (s *Server) writeLines(ctx context.Context, to *logWriter, entries []journa
 	return to.out.Flush()
 }
 
-// writeFailure writes why the run has failed, if it has.
+// writeFailure writes the cause of the run's failure, if it failed.
 func (s *Server) writeFailure(ctx context.Context, to *logWriter, run string) {
 	reading, err := s.State.Read(ctx, true)
 	if err != nil {
@@ -111,10 +112,10 @@ func (s *Server) writeFailure(ctx context.Context, to *logWriter, run string) {
 	default:
 		fmt.Fprintln(to.out, strings.TrimSuffix(result.Type.String()+": "+escape.Text(result.Reason), ": "))
 	}
-	_ = to.out.Flush() // a client that has gone
+	_ = to.out.Flush() // fails only if the client disconnected
 }
 
-// executionName is "target STEP:ATTEMPT".
+// executionName returns "target STEP:ATTEMPT".
 func (s *Server) executionName(ctx context.Context, execution string) string {
 	id, ok := state.ParseExecutionID(execution)
 	if !ok {

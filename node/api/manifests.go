@@ -10,10 +10,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
-// maxWorkflowRuns is how many runs the workflow document shows.
+// maxWorkflowRuns is the maximum number of runs in the workflow document.
 const maxWorkflowRuns = 50
 
-// manifests lists what is registered. Definitions are kept in the form in which they are shown.
+// manifests lists the registered workflows. Definitions are stored in the form in which they are
+// served.
 func (s *Server) manifests(w http.ResponseWriter, r *http.Request) error {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
@@ -58,7 +59,7 @@ func newWorkflowDoc(v *state.View, workspace, module, target string, archived []
 	}
 	for _, p := range archived {
 		if len(doc.Runs) == maxWorkflowRuns {
-			break // what is archived is older, but for a few
+			break // with few exceptions, archived runs are older
 		}
 		doc.Runs[p.Run] = apitype.RunBrief{ID: p.Run, CreatedAt: p.CreatedAt}
 	}

@@ -14,23 +14,23 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The values of "action" in the body of /api/remove_node, beside none.
+// The values of the optional "action" field in the body of /api/remove_node.
 const (
-	removalLook   = "look"   // only tell how far it is
-	removalCancel = "cancel" // the node is to stay
+	removalStatus = "look"   // only report progress
+	removalCancel = "cancel" // keep the node
 )
 
-// removeNode begins the removal of a node, or tells how far it is: the wish is in the member table, so that it is enough to
-// say it once.
+// removeNode starts the removal of a node or reports its progress. The intent is stored in the
+// member table, so one request is enough.
 func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RemoveNodeRequest) (*apitype.Removal, error) {
 	destroyed, action := req.Destroyed, req.Action
-	if action != "" && action != removalLook && action != removalCancel {
-		b.Invalid("action", removalLook+" or "+removalCancel)
+	if action != "" && action != removalStatus && action != removalCancel {
+		b.Invalid("action", removalStatus+" or "+removalCancel)
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
@@ -50,10 +50,10 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		}
 		stays = true
 	case action == "" && !m.Removed && (stays || destroyed && !m.Destroyed):
-		if err := mayRemove(reading.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
+		if err := checkRemoval(reading.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
 			return nil, err
 		}
-		off := i < 0 || doc.Nodes[i].State == "gone" // to remove a dead node is to say that it is dead
+		off := i < 0 || doc.Nodes[i].State == "gone" // removing a dead node asserts that it is dead
 		if _, err := s.decideFor(w, r, &scheduler.RetireMember{ID: m.ID, Off: off, Destroyed: destroyed}); err != nil {
 			return nil, err
 		}
@@ -67,8 +67,9 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	return &out, nil
 }
 
-// mayRemove refuses a removal that could never end, and a statement that is wrong.
-func mayRemove(v *state.View, m *state.Member, aliveButDestroyed bool) error {
+// checkRemoval refuses a removal that could never finish, and a false claim that the node is
+// destroyed.
+func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 	if aliveButDestroyed {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " answers, so it is not destroyed",
 			Hint: "remove it without that statement: what only it has is copied first"}
@@ -82,18 +83,19 @@ func mayRemove(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 		Hint: "start another one with --join first; to end the mesh, stop its nodes"}
 }
 
-// sameNameFor is how long the name of a removed node alone does not mean the next one that has it.
-const sameNameFor = time.Hour
+// nameReuseWindow is how long after a node's removal its name alone does not identify a new node
+// with the same name.
+const nameReuseWindow = time.Hour
 
-// findMember finds a node by its id or its name. Of a name that several nodes had, it must be certain which one is meant.
-func findMember(v *state.View, word string) (*state.Member, error) {
-	if m := v.Member(word); m != nil {
+// findMember looks up a node by id or name. A name that several nodes have had must be unambiguous.
+func findMember(v *state.View, idOrName string) (*state.Member, error) {
+	if m := v.Member(idOrName); m != nil {
 		return m, nil
 	}
 	var present, before []*state.Member
 	for m := range v.Members() {
 		switch {
-		case m.Name != word:
+		case m.Name != idOrName:
 		case m.Removed:
 			before = append(before, m)
 		default:
@@ -103,15 +105,15 @@ func findMember(v *state.View, word string) (*state.Member, error) {
 	slices.SortFunc(before, func(a, b *state.Member) int { return int(b.LeavingAt - a.LeavingAt) })
 	switch {
 	case len(present) > 1:
-		return nil, ambiguous(fmt.Sprintf("%d nodes are called %s", len(present), fields.Quote(word)), present)
-	case len(present) == 1 && len(before) > 0 && v.Time()-before[0].LeavingAt < sameNameFor.Milliseconds():
-		return nil, ambiguous("a node called "+fields.Quote(word)+" was removed just now, and another one has the name", present)
+		return nil, ambiguous(fmt.Sprintf("%d nodes are called %s", len(present), fields.Quote(idOrName)), present)
+	case len(present) == 1 && len(before) > 0 && v.Time()-before[0].LeavingAt < nameReuseWindow.Milliseconds():
+		return nil, ambiguous("a node called "+fields.Quote(idOrName)+" was removed just now, and another one has the name", present)
 	case len(present) == 1:
 		return present[0], nil
 	case len(before) > 0:
 		return before[0], nil
 	}
-	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is called " + fields.Quote(word), Hint: "'coflux nodes' lists them"}
+	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is called " + fields.Quote(idOrName), Hint: "'coflux nodes' lists them"}
 }
 
 func ambiguous(message string, which []*state.Member) error {

@@ -62,7 +62,7 @@ func TestRemoveNode(t *testing.T) {
 	m.nodes.doc.Nodes = m.nodes.doc.Nodes[:1]
 	wants(`{"node":"b"}`, 409, "was removed just now", "N3")
 	wants(`{"node":"N2"}`, 200, `"removed":true`)
-	now += sameNameFor.Milliseconds()
+	now += nameReuseWindow.Milliseconds()
 	see("N3", "b2")
 	see("N3", "b")
 	wants(`{"node":"b"}`, 200, `"id":"N3"`)

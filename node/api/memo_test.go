@@ -11,7 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// TestMemoInTheRunDocument shows keys, and each call that found what was there among the children, once.
+// TestMemoInTheRunDocument shows keys, and each call that found what was there among the children,
+// once.
 func TestMemoInTheRunDocument(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
@@ -27,14 +28,14 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	}
 	first := call("1", nil, nil)
 	again := m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
-	watch := newRunWatch(seenRun{Run: m.store.View().Run(got.RunID)})
-	watch.look(m.store.View())
+	watch := newRunWatch(visibleRun{Run: m.store.View().Run(got.RunID)})
+	watch.scan(m.store.View())
 	for range 3 { // the re-run, three times
 		if a := call("1", nil, &group); a.ExecutionID != again.ExecutionID {
 			t.Fatalf("found %+v", a)
 		}
 	}
-	if steps, _ := watch.look(m.store.View()); len(steps) != 1 || steps[0].ID().String() != got.StepID {
+	if steps, _ := watch.scan(m.store.View()); len(steps) != 1 || steps[0].ID().String() != got.StepID {
 		t.Errorf("a stream is told of %v, want the step that called", steps)
 	}
 	last := call("1", &scheduler.Memo{Off: true}, nil)

@@ -14,15 +14,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// Metrics are the points that executions record, and how they are drawn.
+// Metrics provides access to the points that executions record, and the definitions of how they are
+// plotted.
 type Metrics interface {
 	Entries
-	// Definitions are those of a run, as far as they can be had at once.
+	// Definitions returns the metric definitions of a run that are immediately available.
 	Definitions(ctx context.Context, run string) []journal.Entry
 }
 
-// metrics answers with points that the executions of a run recorded, or streams them. Prometheus, which names neither a run nor an
-// execution, gets the figures of the node and the mesh.
+// metrics serves or streams the points recorded by a run's executions. A request from Prometheus,
+// which names neither a run nor an execution, gets the metrics of the node and the mesh.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 	if q := r.URL.Query(); !q.Has("run") && !q.Has("execution") && !wantsStream(r) && s.Prometheus != nil {
 		by := PrincipalOf(r.Context())
@@ -43,7 +44,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 		}})
 }
 
-// metricQuery reads what is asked for. An execution tells its run.
+// metricQuery parses the query parameters. An execution id implies its run.
 func metricQuery(r *http.Request) (q journal.Query, err error) {
 	values := r.URL.Query()
 	q.RunID, q.ExecutionID, q.Kind = values.Get("run"), values.Get("execution"), journal.Points
@@ -60,13 +61,13 @@ func metricQuery(r *http.Request) (q journal.Query, err error) {
 	if !fields.PlainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
 	}
-	q.Workspaces, q.Keys = listOf(values.Get("workspaces")), listOf(values.Get("keys"))
+	q.Workspaces, q.Keys = splitCommas(values.Get("workspaces")), splitCommas(values.Get("keys"))
 	q.After = journal.Cursor(values.Get("after"))
 	q.From, err = fields.IntParam(r.URL.Query(), "from", 0, 0, 1<<53)
 	return q, err
 }
 
-// newMetricEntries orders the points of an answer by their place on the x axis.
+// newMetricEntries returns the points of a response, sorted by their position on the x axis.
 func newMetricEntries(entries []journal.Entry) []apitype.MetricPoint {
 	out := []apitype.MetricPoint{}
 	for _, e := range entries {
@@ -78,8 +79,8 @@ func newMetricEntries(entries []journal.Entry) []apitype.MetricPoint {
 	return out
 }
 
-// postedMetric is a point as it is posted. What Coflux 0.11 does not have comes from our own worker: a definition instead of a point,
-// the identity of an entry.
+// postedMetric is a point as posted by a client. The fields that Coflux 0.11 lacks come from our
+// own worker: a definition instead of a point, and the identity of an entry.
 type postedMetric struct {
 	journal.Entry
 	Key   *string  `json:"key"`
@@ -87,7 +88,8 @@ type postedMetric struct {
 	At    *float64 `json:"at"`
 }
 
-// postMetrics keeps points of a worker's bodies. The batch's id, if it has one, makes a repeat harmless.
+// postMetrics stores metric points from a worker's tasks. The optional batch id makes retries
+// idempotent.
 func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.PostMetricsRequest) (*apitype.OKResponse, error) {
 	if _, err := s.project(r); err != nil {
 		return nil, err
@@ -111,13 +113,13 @@ func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request, b *fields.O
 		return nil, err
 	}
 	if err := s.Metrics.Append(req.Batch, entries); err != nil {
-		return nil, notKept(err)
+		return nil, appendError(err)
 	}
 	return &apitype.OKResponse{OK: true}, nil
 }
 
-// define puts the definitions of a run's metrics into documents of its steps.
-func define(definitions []journal.Entry, steps map[string]*stepDoc) {
+// addMetricDefinitions adds a run's metric definitions to its step documents.
+func addMetricDefinitions(definitions []journal.Entry, steps map[string]*stepDoc) {
 	executions := map[string]*executionDoc{}
 	for _, step := range steps {
 		for _, e := range step.Executions {

@@ -17,48 +17,52 @@ import (
 )
 
 const (
-	// APIVersion is the generation of the interface, fullVersion the same as clients of it expect to read it.
+	// APIVersion is the version of the API. fullVersion is the same version in the format that its
+	// clients expect.
 	APIVersion  = compat.APIVersion
 	fullVersion = "0.11.0"
 )
 
-// maxBody bounds JSON bodies, bodyTime how long one may take to arrive, replyTime how long an ordinary reply may take
-// to be written.
+// maxBody limits the size of JSON bodies, bodyTimeout the time to receive one, and replyTimeout the
+// time to write an ordinary response.
 const (
-	maxBody   = 1 << 20
-	bodyTime  = 10 * time.Second
-	replyTime = 30 * time.Second
+	maxBody      = 1 << 20
+	bodyTimeout  = 10 * time.Second
+	replyTimeout = 30 * time.Second
 )
 
-// pagePolicy is the content security policy of the web page, reportPolicy that of a page that a task has written, and plainPolicy that of everything
-// else. A report has its own styles and images. It runs no scripts, loads nothing and leads nowhere.
+// Content security policies: uiPolicy applies to the web UI, reportPolicy to an HTML report written
+// by a task, and plainPolicy to everything else. A report may have inline styles and images, but
+// cannot run scripts, load resources or navigate elsewhere.
 const (
-	pagePolicy = "default-src 'self'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; " +
+	uiPolicy = "default-src 'self'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; " +
 		"frame-ancestors 'none'"
 	reportPolicy = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; font-src data:; frame-ancestors 'self'; sandbox"
 	plainPolicy  = "default-src 'none'; frame-ancestors 'none'; sandbox"
 )
 
-// guarded is what every request passes: limits, the Host and Origin checks, the version check.
-func (s *Server) guarded(next http.Handler) http.Handler {
+// withGuards wraps next with the checks that apply to every request: limits, Host, Origin and API
+// version.
+func (s *Server) withGuards(next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer s.recovered(w, r)
+		defer s.recoverPanic(w, r)
 		h := w.Header()
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Content-Security-Policy", plainPolicy)
 		if s.Page != nil && !isRoute(r.URL.Path) {
-			h.Set("Content-Security-Policy", pagePolicy)
+			h.Set("Content-Security-Policy", uiPolicy)
 		}
 		control := http.NewResponseController(w)
-		_ = control.SetWriteDeadline(time.Now().Add(replyTime)) // not every writer of a test can
+		_ = control.SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
 		if r.ContentLength != 0 {
-			// Taken back when the body is there: a read deadline that passes later ends the request's context.
-			_ = control.SetReadDeadline(time.Now().Add(bodyTime))
+			// Cleared once the body has been read, because a read deadline that expires later
+			// cancels the request's context.
+			_ = control.SetReadDeadline(time.Now().Add(bodyTimeout))
 		}
 		unsupported := compat.Added.Check(h, r)
-		if err := s.admit(r, origins, s.shareHeaders(h, r)); err != nil {
+		if err := s.admit(r, origins, s.setCORSHeaders(h, r)); err != nil {
 			s.refuse(w, r, err)
 			return
 		}
@@ -73,11 +77,11 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		if r.Method == http.MethodPost && !isHook(r) { // a webhook has its own limit
 			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		}
-		next.ServeHTTP(zippingIf(w, r), r)
+		next.ServeHTTP(negotiateGzip(w, r), r)
 	})
 }
 
-// isRoute tells the API's paths from those of the page.
+// isRoute reports whether a path belongs to the API rather than the web UI.
 func isRoute(path string) bool {
 	for _, p := range []string{"/api/", "/topics/", "/blobs/", "/logs", "/metrics", "/debug/", "/healthz", "/readyz", "/ca.pem", "/login/", hookPath} {
 		if strings.HasPrefix(path, p) {
@@ -87,29 +91,32 @@ func isRoute(path string) bool {
 	return false
 }
 
-// isHook tells whether a request is for a webhook.
+// isHook reports whether a request is for a webhook.
 func isHook(r *http.Request) bool { return strings.HasPrefix(r.URL.EscapedPath(), hookPath) }
 
-// foreign tells whether a browser sends a request for a page of another origin. Reads count for all but the page itself, which may be
-// opened by a link, and the way back from a provider: an image of another page could have a backup made otherwise.
-func foreign(r *http.Request, origins *http.CrossOriginProtection) bool {
-	asked := *r
-	if isRoute(r.URL.Path) && r.URL.Path != loginReturn && r.Method != http.MethodOptions {
-		asked.Method = http.MethodPost // the library lets all reads through
+// isCrossOrigin reports whether a browser sent the request on behalf of a page of another origin.
+// Reads count too, since an image on another page could otherwise trigger a backup. The exceptions
+// are the web UI itself, which may be opened from a link, and the redirect back from a login
+// provider.
+func isCrossOrigin(r *http.Request, origins *http.CrossOriginProtection) bool {
+	probe := *r
+	if isRoute(r.URL.Path) && r.URL.Path != loginCallbackPath && r.Method != http.MethodOptions {
+		probe.Method = http.MethodPost // CrossOriginProtection allows all reads
 	}
-	return origins.Check(&asked) != nil
+	return origins.Check(&probe) != nil
 }
 
-// admit says why a request is not even looked at. trusted says that pages of its origin may use this node.
+// admit returns an error if a request must be rejected before routing. trusted indicates that pages
+// of the request's origin may use this node.
 func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, trusted bool) error {
-	if isHook(r) { // its sender needs no token or cookie but a secret, which no page of a stranger has
+	if isHook(r) { // authenticated by a secret that no foreign page has, not by token or cookie
 		return nil
 	}
 	if !s.hostAllowed(r) {
 		return &apitype.Error{Code: apitype.CodeMisdirected, Message: fmt.Sprintf("this node is not called %.200q", r.Host),
 			Hint: fmt.Sprintf("use its address or its name, or start it with --allow-host %.200s", hostName(r.Host))}
 	}
-	if foreign(r, origins) && !trusted {
+	if isCrossOrigin(r, origins) && !trusted {
 		return &apitype.Error{Code: apitype.CodeForbiddenOrigin, Message: "a web page of another origin must not ask anything of this node",
 			Hint: "start the node with --allow-origin if that page is yours"}
 	}
@@ -129,17 +136,18 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 	return nil
 }
 
-// hostAllowed is the defence against DNS rebinding: a name that an attacker can point at this node is not answered. A client that shows a
-// token in the header is no page of a stranger, so it may use any name.
+// hostAllowed defends against DNS rebinding by rejecting host names that an attacker could point at
+// this node. A client that sends a token in the header is not a foreign page, so it may use any
+// name.
 func (s *Server) hostAllowed(r *http.Request) bool {
 	if s.NeedsToken && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
 		return true
 	}
-	return s.isCalled(r)
+	return s.isOwnHost(r)
 }
 
-// isCalled tells whether the host that the client has called is a name or an address of this node.
-func (s *Server) isCalled(r *http.Request) bool {
+// isOwnHost reports whether the request's host is a name or address of this node.
+func (s *Server) isOwnHost(r *http.Request) bool {
 	host := hostName(r.Host)
 	if host == "localhost" || strings.HasSuffix(host, ".localhost") || s.hosts[host] {
 		return true
@@ -155,7 +163,7 @@ func (s *Server) isCalled(r *http.Request) bool {
 	return ok && local.AddrPort().Addr().Unmap().WithZone("") == ip.Unmap().WithZone("")
 }
 
-// hostName is the host without port, brackets and final dot, in lower case.
+// hostName returns the lowercase host without port, brackets or trailing dot.
 func hostName(hostport string) string {
 	host := hostport
 	if h, _, err := net.SplitHostPort(hostport); err == nil {
@@ -165,8 +173,8 @@ func hostName(hostport string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// recovered answers a request whose handler panicked.
-func (s *Server) recovered(w http.ResponseWriter, r *http.Request) {
+// recoverPanic responds to a request whose handler panicked.
+func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 	p := recover()
 	if p == nil {
 		return
@@ -175,6 +183,6 @@ func (s *Server) recovered(w http.ResponseWriter, r *http.Request) {
 		panic(p)
 	}
 	s.Logger.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	noteOf(r).refused(scheduler.CodeInternal)
+	auditRecordOf(r).setErrorCode(scheduler.CodeInternal)
 	writeJSON(w, http.StatusInternalServerError, asError(fmt.Errorf("panic: %v", p)))
 }

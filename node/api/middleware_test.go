@@ -38,7 +38,8 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// TestAnyNameWithAToken: a client with a token may call the node by a name that it does not know. What a browser remembers is not enough.
+// TestAnyNameWithAToken: a client with a token may call the node by a name that it does not know.
+// What a browser remembers is not enough.
 func TestAnyNameWithAToken(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
@@ -130,7 +131,7 @@ func TestHeaders(t *testing.T) {
 	t.Parallel()
 	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("page")) })
 	s, _ := newMemory(t).server(page)
-	for path, policy := range map[string]string{"/": pagePolicy, "/app.js": pagePolicy, "/api/nodes": plainPolicy, "/logs?run=R": plainPolicy} {
+	for path, policy := range map[string]string{"/": uiPolicy, "/app.js": uiPolicy, "/api/nodes": plainPolicy, "/logs?run=R": plainPolicy} {
 		w := ask(s, "GET", path, "")
 		if w.Code != 200 || w.Header().Get("Content-Security-Policy") != policy || w.Header().Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %d %v", path, w.Code, w.Header())
@@ -142,7 +143,7 @@ func TestHeaders(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"'unsafe-inline'", "'unsafe-eval'", "*"} {
-		if strings.Contains(pagePolicy, bad) {
+		if strings.Contains(uiPolicy, bad) {
 			t.Errorf("the page's policy allows %s", bad)
 		}
 	}
@@ -157,7 +158,8 @@ type deadlines struct {
 func (d *deadlines) SetReadDeadline(t time.Time) error  { d.read = append(d.read, t); return nil }
 func (d *deadlines) SetWriteDeadline(t time.Time) error { return nil }
 
-// TestReadDeadlines: a body has to arrive in time, and no deadline is left behind that would end the request later.
+// TestReadDeadlines: a body has to arrive in time, and no deadline is left behind that would end
+// the request later.
 func TestReadDeadlines(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemory(t).server(nil)

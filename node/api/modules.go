@@ -6,12 +6,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// moduleDoc is what the document of modules says of one: its registered workflows by name.
+// moduleDoc is an entry of the modules document: a module's registered workflows by name.
 type moduleDoc struct {
 	Workflows map[string]moduleWorkflowDoc `json:"workflows"`
 }
 
-// moduleWorkflowDoc lists the runs of a workflow whose root has no outcome yet, in the order of their ids.
+// moduleWorkflowDoc lists the runs of a workflow whose root step has no outcome yet, ordered by id.
 type moduleWorkflowDoc struct {
 	ActiveRuns []string `json:"activeRuns"`
 }

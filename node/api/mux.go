@@ -17,7 +17,7 @@ func (s *Server) mux() http.Handler {
 		if byPath[r.path] == nil {
 			byPath[r.path] = map[string]handler{}
 		}
-		byPath[r.path][r.method] = permitted(r)
+		byPath[r.path][r.method] = withAuthorization(r)
 	}
 	mux := http.NewServeMux()
 	for path, methods := range byPath {
@@ -34,17 +34,17 @@ func (s *Server) mux() http.Handler {
 	return mux
 }
 
-// permitted wraps the handler of a route with its permission check.
-func permitted(to route) handler {
+// withAuthorization wraps the handler of a route with its permission check.
+func withAuthorization(to route) handler {
 	if to.needs.role == "" {
 		panic("the route " + to.path + " does not say who may use it") // a bug, met by every test
 	}
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		noteOf(r).takes(to)
-		asked, err := s.allow(r, to.needs)
+		auditRecordOf(r).setRoute(to)
+		authorized, err := s.authorize(r, to.needs)
 		if err == nil {
-			err = to.handle(s, w, asked)
-			r.Body = asked.Body // a body that was read can be read again by passOn
+			err = to.handle(s, w, authorized)
+			r.Body = authorized.Body // lets forward reread a consumed body
 		}
 		return err
 	}
@@ -77,12 +77,12 @@ func dispatch(methods map[string]handler) handler {
 	}
 }
 
-// serve makes an http.Handler of a handler: its error is the reply.
+// serve adapts h to an http.Handler that responds with the error that h returns.
 func (s *Server) serve(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := h(s, w, r)
-		if isForOthers(err) {
-			err = s.passOn(w, r, err)
+		if needsForwarding(err) {
+			err = s.forward(w, r, err)
 		}
 		if err != nil {
 			s.refuse(w, r, err)
@@ -93,12 +93,12 @@ func (s *Server) serve(h handler) http.Handler {
 // refuse writes an error reply. Internal errors are logged, because the reply hides their cause.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
-	noteOf(r).refused(e.Code)
-	if backToDesk(w, r, e) {
+	auditRecordOf(r).setErrorCode(e.Code)
+	if redirectToDesk(w, r, e) {
 		return
 	}
 	if forwarded(r) {
-		w.Header().Set(errorCode, e.Code)
+		w.Header().Set(errorCodeHeader, e.Code)
 	}
 	if e.Code == scheduler.CodeInternal && r.Context().Err() == nil {
 		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "error", err)

@@ -10,28 +10,31 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Nodes are the nodes of the mesh.
+// Nodes provides access to the nodes of the mesh.
 type Nodes interface {
-	// List shows them as this node sees them.
+	// List returns this node's view of all nodes.
 	List(ctx context.Context) apitype.Nodes
-	// Standing tells how many more nodes the mesh may lose. It answers within a second or so, with or without a leader.
+	// Standing returns how many more node failures the mesh can tolerate. It returns within about a
+	// second, with or without a leader.
 	Standing(ctx context.Context) apitype.Standing
-	// Ready tells whether a leader is known and the replica has caught up; if not, why.
+	// Ready reports whether a leader is known and the replica has caught up, and if not, why.
 	Ready(ctx context.Context) (ready bool, reason string)
-	// PassOn gives a request to another node, "" stands for the leader. An error says that it was not reached and that nothing was written.
+	// PassOn forwards a request to another node, or to the leader if node is "". An error means
+	// that the node was not reached and nothing was written.
 	PassOn(w http.ResponseWriter, r *http.Request, node string) error
-	// AuditLog reads the audit logs of all nodes, and names the nodes that do not answer.
+	// AuditLog reads the audit logs of all nodes, and also returns the names of the nodes that did
+	// not respond.
 	AuditLog(ctx context.Context, q audit.Query) (entries []audit.Entry, missing []string)
 }
 
-// nodes answers from what this node knows, without a quorum. Everybody sees the machines, but what a node says of its workspace is only for
-// those who may see that workspace.
+// nodes serves this node's local view, without a quorum. Every caller sees the machines, but a
+// node's workspace details are shown only to callers with access to that workspace.
 func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, error) {
 	sees, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	doc := s.Nodes.List(ctx)
 	doc.Nodes = apitype.OrEmpty(doc.Nodes)
@@ -39,7 +42,7 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, 
 		n := &doc.Nodes[i]
 		n.Modules = apitype.OrEmpty(n.Modules)
 		if n.Project != sees.project || !sees.by.Sees(n.Project, n.Workspace) {
-			n.Hidden = n.Project != "" // otherwise it has said nothing
+			n.Hidden = n.Project != "" // otherwise the node has reported nothing
 			n.Modules, n.Workspace, n.Provides = []apitype.NodeModule{}, "", nil
 		}
 	}
@@ -59,7 +62,7 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, 
 func (s *Server) trace(w http.ResponseWriter, r *http.Request, params *apitype.TraceQuery) (*apitype.Trace, error) {
 	execution := params.Execution
 	if id, ok := state.ParseExecutionID(execution); ok {
-		hidden, err := s.hidden(r, id.Run)
+		hidden, err := s.isRunHidden(r, id.Run)
 		if err != nil {
 			return nil, err
 		}

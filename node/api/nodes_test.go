@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestNodesOfOtherWorkspaces: whose workspace a token does not include is listed without what it serves, and says so.
+// TestNodesOfOtherWorkspaces: whose workspace a token does not include is listed without what it
+// serves, and says so.
 func TestNodesOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
@@ -69,12 +70,12 @@ func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, [
 func (n *fakeNodes) PassOn(w http.ResponseWriter, r *http.Request, node string) error {
 	n.passed = node
 	if n.older != nil {
-		return PassTo("leader", leaderTransport{n.older}, w, r)
+		return ProxyTo("leader", leaderTransport{n.older}, w, r)
 	}
 	if n.leader == nil {
 		return errors.New("not reached")
 	}
-	return PassTo("leader", leaderTransport{n.leader.Handler()}, w, r)
+	return ProxyTo("leader", leaderTransport{n.leader.Handler()}, w, r)
 }
 
 // leaderTransport calls the leader as its peer port does.

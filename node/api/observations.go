@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// stepObservations answers with what a step of a durable run would replay.
+// stepObservations serves the observations that a step of a durable run would replay.
 func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apitype.StepObservations, error) {
-	v, run, err := s.seenRun(w, r)
+	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ func TestBadLogin(t *testing.T) {
 		"<p>It is wrong. </p>":                     {Code: scheduler.CodeUnavailable, Message: "it is wrong"},
 	} {
 		w := httptest.NewRecorder()
-		if err := badLogin(w, httptest.NewRequest("GET", loginReturn, nil), e); err != nil || w.Code != 503 || !strings.Contains(w.Body.String(), want) {
+		if err := writeLoginError(w, httptest.NewRequest("GET", loginCallbackPath, nil), e); err != nil || w.Code != 503 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%v, %d %s", err, w.Code, w.Body)
 		}
 	}

@@ -137,7 +137,8 @@ func requestFields() map[string][]string {
 			routes[strings.ToUpper(method)+" "+path] = append(names, schemaFields("", schema)...)
 		}
 	}
-	// The client sends these types as they are, so their fields count even if they are not described.
+	// The client sends these types as they are, so their fields count even if they are not
+	// described.
 	const register, deploy = "POST /api/register_manifests", "POST /api/deploy"
 	routes[register] = append(routes[register], typeFields("manifests.*.*.", reflect.TypeFor[apitype.Definition]())...)
 	routes[deploy] = append(routes[deploy], typeFields("environment.", reflect.TypeFor[environment.Spec]())...)

@@ -18,7 +18,8 @@ import (
 // commonParameters apply to many routes, whether or not the description of each repeats them.
 var commonParameters = []string{"project", "consistency", "link"}
 
-// checkDescribed holds a request that was answered, and its reply, against the OpenAPI document. All requests of ask come by here.
+// checkDescribed holds a request that was answered, and its reply, against the OpenAPI document.
+// All requests of ask come by here.
 func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.ResponseRecorder) {
 	t.Helper()
 	e := routeNamed(r.Method + " " + r.Pattern)
@@ -70,7 +71,8 @@ func fits(t testing.TB, place, what, text string) {
 	}
 }
 
-// strict compiles schemas of the document, in which objects have no fields but those that are described.
+// strict compiles schemas of the document, in which objects have no fields but those that are
+// described.
 var strict = sync.OnceValue(func() func(place string) (*jsonschema.Schema, error) {
 	text, err := json.Marshal(openAPI().document)
 	if err != nil {
@@ -109,7 +111,8 @@ func closeObjects(v any) {
 	}
 }
 
-// TestFieldsAreDescribed: the fields and parameters that handlers still read by name are those of the request types.
+// TestFieldsAreDescribed: the fields and parameters that handlers still read by name are those of
+// the request types.
 func TestFieldsAreDescribed(t *testing.T) {
 	t.Parallel()
 	known := map[string]bool{"project": true, "schedule": true, "watch": true} // a parameter of every request; part of a workflow that is registered
@@ -148,7 +151,8 @@ func TestFieldsAreDescribed(t *testing.T) {
 	}
 }
 
-// TestRequiredFields: what is described as required is refused without it. (set_history needs any one of its fields.)
+// TestRequiredFields: what is described as required is refused without it. (set_history needs any
+// one of its fields.)
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemory(t).server(nil)

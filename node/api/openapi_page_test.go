@@ -81,7 +81,7 @@ func (r description) page() string {
 	return out.String()
 }
 
-// whole tells whether a type is shown where its only route is.
+// whole reports whether a type is shown where its only route is.
 func (r description) whole(t reflect.Type) bool {
 	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(routes, func(e route) bool {
 		return reflect.TypeOf(e.body) == t || reflect.TypeOf(e.reply) == t
@@ -93,7 +93,7 @@ func (r description) route(out *strings.Builder, e route) {
 	switch {
 	case e.needs == permSuper:
 		out.WriteString(" It needs the super token.")
-	case e.needs.all:
+	case e.needs.meshWide:
 		fmt.Fprintf(out, " It needs the role `%s` for all workspaces.", e.needs.role)
 	case e.needs != permOpen:
 		fmt.Fprintf(out, " It needs the role `%s`.", e.needs.role)

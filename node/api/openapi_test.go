@@ -26,7 +26,8 @@ import (
 // object is a JSON object of the document.
 type object = map[string]any
 
-// TestOpenAPI compares node/docs/openapi.json and http.md with what the table of routes and the types of the documents say.
+// TestOpenAPI compares node/docs/openapi.json and http.md with what the table of routes and the
+// types of the documents say.
 func TestOpenAPI(t *testing.T) {
 	text := indented(t, openAPI().document)
 	loaded, err := openapi3.NewLoader().LoadFromData(text)
@@ -277,7 +278,8 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 	return out
 }
 
-// inJSON puts the names that JSON has into a comment, for those of Go at the beginning of its sentences.
+// inJSON puts the names that JSON has into a comment, for those of Go at the beginning of its
+// sentences.
 func inJSON(text string, t reflect.Type) string {
 	for i := range t.NumField() {
 		f := t.Field(i)

@@ -88,7 +88,7 @@ var describedAs = map[string]any{
 
 type givenLimits struct {
 	Memory int64 `json:"memory,omitempty"` // bytes
-	CPU    int64 `json:"cpu,omitempty"`    // seconds of processor time
+	CPU    int64 `json:"cpu,omitempty"`    // seconds of CPU time
 	Files  int64 `json:"files,omitempty"`  // open files
 }
 

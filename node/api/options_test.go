@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestRegisteredOptions submits a workflow that is registered with every option. A submission that says nothing gets all of them,
-// and each can be turned off or replaced alone.
+// TestRegisteredOptions submits a workflow that is registered with every option. A submission that
+// says nothing gets all of them, and each can be turned off or replaced alone.
 func TestRegisteredOptions(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

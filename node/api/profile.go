@@ -5,7 +5,8 @@ import (
 	"net/http/pprof"
 )
 
-// profile answers what `go tool pprof` asks, where the node was started with --pprof; else the path does not exist.
+// profile serves `go tool pprof` requests if the node was started with --pprof. Otherwise it
+// responds with not found.
 func (s *Server) profile(w http.ResponseWriter, r *http.Request) error {
 	if !s.Profile {
 		return notFound("path", r.URL.Path)
@@ -17,7 +18,7 @@ func (s *Server) profile(w http.ResponseWriter, r *http.Request) error {
 		pprof.Trace(w, r)
 	case "symbol":
 		pprof.Symbol(w, r)
-	default: // cmdline is left out: nothing there may be for everyone's eyes
+	default: // cmdline is omitted, because it may be sensitive
 		pprof.Index(w, r)
 	}
 	return nil

@@ -11,10 +11,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// projectName is what a project may be called in a header or as a sub-domain.
+// projectName matches a valid project name in a header or subdomain.
 var projectName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
-// project is the one that a request means: the one that it names, or that of its token, or the node's own.
+// project returns the project of a request: the one it names, or else the project of its token, or
+// else the node's own.
 func (s *Server) project(r *http.Request) (string, error) {
 	name, err := s.namedProject(r)
 	by := PrincipalOf(r.Context())
@@ -24,14 +25,15 @@ func (s *Server) project(r *http.Request) (string, error) {
 	case name == "" && by.Project != "":
 		return by.Project, nil
 	case name == "":
-		return cmp.Or(r.Header.Get(ownProject), s.Project), nil
+		return cmp.Or(r.Header.Get(defaultProjectHeader), s.Project), nil
 	case by.Project != "" && by.Project != name:
 		return "", by.Outside("the project " + name)
 	}
 	return name, nil
 }
 
-// namedProject is the one that a request names by the sub-domain of localhost, the header, or the parameter; "" for none.
+// namedProject returns the project that a request names in a subdomain of localhost, the header or
+// the query parameter, or "" if it names none.
 func (s *Server) namedProject(r *http.Request) (string, error) {
 	host := hostName(r.Host)
 	bySubdomain, found := strings.CutSuffix(host, ".localhost")
@@ -53,13 +55,13 @@ func (s *Server) namedProject(r *http.Request) (string, error) {
 	return name, nil
 }
 
-// workspaceNamed gives the id of a workspace of the project that a request means.
+// workspaceNamed returns the id of the named workspace in the request's project.
 func (s *Server) workspaceNamed(ctx context.Context, r *http.Request, name string) (string, error) {
 	sees, err := s.scope(r)
 	if err != nil {
 		return "", err
 	}
-	if !sees.by.Sees(sees.project, name) { // whether it exists or not
+	if !sees.by.Sees(sees.project, name) { // whether or not it exists
 		return "", sees.by.Outside(name)
 	}
 	for _, stale := range []bool{true, false} {
@@ -74,8 +76,8 @@ func (s *Server) workspaceNamed(ctx context.Context, r *http.Request, name strin
 	return "", notFound("workspace", name)
 }
 
-// checkWorkspace is scope.workspace for a request that changes something: the local replica will do if it has the workspace,
-// as workspaces do not move between projects.
+// checkWorkspace is like scope.workspace, for write requests. The local replica suffices if it has
+// the workspace, because workspaces do not move between projects.
 func (s *Server) checkWorkspace(ctx context.Context, r *http.Request, id string) error {
 	sees, err := s.scope(r)
 	if err != nil {

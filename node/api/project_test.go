@@ -28,7 +28,8 @@ var shared = map[string]string{
 	"POST /api/set_history": "the mesh's own settings have no project; with a workspace: TestHistoryOfOtherProjects",
 }
 
-// TestRoutesKeepProjectsApart asks every route for things of one project, from another and from that one.
+// TestRoutesKeepProjectsApart asks every route for things of one project, from another and from
+// that one.
 func TestRoutesKeepProjectsApart(t *testing.T) {
 	t.Parallel()
 	for _, route := range routes {

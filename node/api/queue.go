@@ -61,7 +61,7 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 	return doc, left
 }
 
-// unanswered tells whether an id is that of a question without an answer.
+// unanswered reports whether id identifies an input that has no response.
 func unanswered(v *state.View, e *state.Execution, id string) bool {
 	in := scheduler.VisibleInput(v, e.Workspace, id)
 	return in != nil && in.Response == nil

@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// reasons says why executions cannot begin although slots are free. It asks once for each run.
+// reasons explains why executions cannot start even though slots are free. It caches the result for
+// each run.
 type reasons struct {
 	view *state.View
 	why  *scheduler.Why
@@ -19,8 +20,8 @@ func newReasons(v *state.View) reasons {
 	return reasons{v, scheduler.NewWhy(v), map[string][]string{}}
 }
 
-// of gives the reason for an execution, or for something in the run that it waits for as it has called a workflow; "" if there
-// is none.
+// of returns the reason that an execution is blocked or, if it called a workflow, a reason from the
+// run that it waits for. It returns "" if there is none.
 func (r reasons) of(e *state.Execution) string {
 	switch {
 	case e.Queued():
@@ -41,7 +42,7 @@ func (r reasons) of(e *state.Execution) string {
 	return ""
 }
 
-// ofRun gives the reasons in a run, each once.
+// ofRun returns the distinct reasons in a run.
 func (r reasons) ofRun(id string) []string {
 	if found, known := r.runs[id]; known {
 		return found
@@ -56,12 +57,13 @@ func (r reasons) ofRun(id string) []string {
 	return r.runs[id]
 }
 
-// questionsOf lists the open inputs that a run waits for, with those of the workflows that it called.
+// questionsOf returns the open inputs that a run is waiting for, including those of the workflows
+// that it called.
 func questionsOf(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {
 		for in := range v.RunInputs(runs[0]) {
-			if !ended(in) && scheduler.Awaited(v, in.ID()) {
+			if !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
 				ids = append(ids, in.ID().String())
 			}
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A run says which of its steps no node can take, also those of the workflows that it called, and when that changes.
+// A run says which of its steps no node can take, also those of the workflows that it called, and
+// when that changes.
 func TestWhyARunWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

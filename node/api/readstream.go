@@ -9,35 +9,35 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// streamPage has items of a stream that follow each other.
+// streamPage holds consecutive items of a stream.
 type streamPage struct {
-	Items []streamItem `json:"items"` // none if nothing new came in time
-	Next  int64        `json:"next"`  // the number of the item after them
-	Ended *streamEnd   `json:"ended"` // why nothing follows, null as long as something may
+	Items []streamItem `json:"items"` // empty if nothing new arrived in time
+	Next  int64        `json:"next"`  // index of the next item
+	Ended *streamEnd   `json:"ended"` // why the stream ended; null while more may follow
 }
 
 type streamItem struct {
 	Value *valueDoc `json:"value"`
-	Exact string    `json:"exact,omitempty"` // what Python needs beside the value to make the object that there was
+	Exact string    `json:"exact,omitempty"` // what Python needs, besides the value, to reconstruct the object
 }
 
 type streamEnd struct {
 	Reason string           `json:"reason"` // complete, errored, cancelled, abandoned, crashed, timeout or recurred
-	Error  *apitype.Failure `json:"error"`  // what the task has raised
+	Error  *apitype.Failure `json:"error"`  // the error that the task raised
 	Exact  string           `json:"exact,omitempty"`
-	Where  string           `json:"where,omitempty"` // which step that was, and on which node
+	Where  string           `json:"where,omitempty"` // the step and node that raised it
 }
 
-// readStream answers as soon as there are items from a number on, or the stream has ended. The client counts as a reader, so that a task that
-// waits for its readers goes on.
+// readStream responds as soon as there are items at or after an index, or the stream has ended. The
+// client counts as a reader, so a task that is waiting for its readers resumes.
 func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apitype.ReadStreamQuery) (*streamPage, error) {
 	name := params.StreamID
 	page := streamPage{Items: []streamItem{}, Next: params.From}
 	id, _ := state.ParseStreamID(name)
-	var over func() // set once the client counts as a reader, which it does only if it may see the stream
+	var release func() // set once the client counts as a reader, which requires access to the stream
 	defer func() {
-		if over != nil {
-			over()
+		if release != nil {
+			release()
 		}
 	}()
 	_, err := s.await(w, r, params.WorkspaceID, []string{id.Run}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
@@ -46,11 +46,11 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 			return false, err
 		}
 		stream := v.Stream(id)
-		if _, ok := seeRun(v, params.WorkspaceID, id.Run); !ok || stream == nil {
+		if _, ok := findVisibleRun(v, params.WorkspaceID, id.Run); !ok || stream == nil {
 			return false, notFound("stream", name)
 		}
-		if over == nil {
-			if over, err = s.ReadsStream(name, page.Next); err != nil {
+		if release == nil {
+			if release, err = s.ReadsStream(name, page.Next); err != nil {
 				return false, err
 			}
 		}
@@ -68,7 +68,7 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 	return &page, nil
 }
 
-// read takes the next items.
+// read appends the next items to the page.
 func (p *streamPage) read(ctx context.Context, from Archive, v *state.View, id state.StreamID) error {
 	items, err := from.Items(ctx, v, id, p.Next)
 	for _, item := range items {

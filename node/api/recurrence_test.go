@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestRecurrence shows which attempt follows a round that gave nothing, and waits for the one that gives something.
+// TestRecurrence shows which attempt follows a round that gave nothing, and waits for the one that
+// gives something.
 func TestRecurrence(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

@@ -8,19 +8,19 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// least is the smallest definition.
-const least = `"parameters":[],"waitFor":[],"delay":0`
+// minimum is the smallest definition.
+const minimum = `"parameters":[],"waitFor":[],"delay":0`
 
 func TestBadManifests(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
 	flow := func(definition string) string { return `{"m":{"f":` + definition + `}}` }
-	with := func(more string) string { return flow(`{` + least + `,` + more + `}`) }
+	with := func(more string) string { return flow(`{` + minimum + `,` + more + `}`) }
 	before := m.store.Index()
 	for name, manifests := range map[string]string{
 		"a list": `[]`, "a text": `"x"`, "module is no object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
-		"workflow name": `{"m":{"a b":{` + least + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
+		"workflow name": `{"m":{"a b":{` + minimum + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
 		"no parameters": flow(`{"waitFor":[],"delay":0}`), "no waitFor": flow(`{"parameters":[],"delay":0}`), "no delay": flow(`{"parameters":[],"waitFor":[]}`),
 		"parameters": flow(`{"parameters":{},"waitFor":[],"delay":0}`), "parameter without name": flow(`{"parameters":[{}],"waitFor":[],"delay":0}`),
 		"many parameters": flow(`{"parameters":[` + strings.Repeat(`{"name":"x"},`, 20) + `{"name":"y"}],"waitFor":[],"delay":0}`),
@@ -89,7 +89,7 @@ func TestRegister(t *testing.T) {
 			t.Error(diff)
 		}
 	}
-	register(`{"m":{"f":{` + least + `},"g":{` + least + `}},"n":{"h":{` + least + `}}}`)
+	register(`{"m":{"f":{` + minimum + `},"g":{` + minimum + `}},"n":{"h":{` + minimum + `}}}`)
 	see("m/f", "m/g", "n/h")
 	full := `{"parameters":[{"name":"order","default":"1","annotation":"int"},{"name":"x"}],"waitFor":[0],"delay":5,"cache":{"params":[0, 1],"maxAge":60000},
 		"defer":{"params":true},"retries":{"limit":null,"backoffMin":1,"backoffMax":2},"recurrent":true,"timeout":7,"requires":{"gpu":true,"region":["eu","us"]},"memo":true,"instruction":"a <b>",

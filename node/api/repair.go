@@ -17,11 +17,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// repairStep gives a step other arguments or a result, or goes on with the current code.
+// repairStep returns a step new arguments or a result, or resumes it with the current code.
 func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
 	q := &scheduler.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
 		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
-	given := map[int]bind.Argument{} // by position from 1; 0 is the result
+	given := map[int]bind.Argument{} // by 1-based position; 0 is the result
 	read := func(position int, field, text string) {
 		if given[position] = bind.Parse(b, field, []string{"json", text}); len(given[position].Extra.References) > 0 {
 			b.Invalid(field, "a plain value, without files")
@@ -47,7 +47,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
 		return nil, err
@@ -93,12 +93,12 @@ func newRepairDoc(r *state.Repair) *apitype.Repair {
 	return doc
 }
 
-// mostValues is how many calls and results stepValues gives.
-const mostValues = 1000
+// maxStepValues is the maximum number of calls and results that stepValues returns.
+const maxStepValues = 1000
 
-// stepValues gives what a step needs to run on another machine.
+// stepValues serves the values needed to run a step on another machine.
 func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.StepValues, error) {
-	v, run, err := s.seenRun(w, r)
+	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	if latest == nil {
 		return nil, notFound("step", r.PathValue("step"))
 	}
-	g := gatherer{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
+	g := valueCollector{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
 		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []apitype.FinishedCall{}, Batches: []apitype.FinishedCall{}, Results: map[string]apitype.ExactValue{}}}
 	if s.HashSeed != nil {
 		g.doc.HashSeed = int64(s.HashSeed())
@@ -126,7 +126,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 		g.call(step.ID())
 	}
 	caller := latest
-	if step.Item != nil && latest.Session == "" { // it has only run in its batch
+	if step.Item != nil && latest.Session == "" { // it ran only as part of its batch
 		caller = cmp.Or(v.LatestAttempt(state.StepID{Run: run.ID, Number: step.Item.Batch}), latest)
 	}
 	for _, child := range newChildDocs(v, caller.ID()) {
@@ -136,9 +136,9 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	return &g.doc, nil
 }
 
-// call adds a step to the document if it has succeeded. Batches do not count towards mostValues:
-// each one that was missing would repeat many calls.
-func (g *gatherer) call(id state.StepID) {
+// call adds a step to the document if it succeeded. Batches do not count toward maxStepValues,
+// because each missing batch would repeat many calls.
+func (g *valueCollector) call(id state.StepID) {
 	s, e := g.v.Step(id), g.v.LatestAttempt(id)
 	if s == nil || e == nil || !g.run.shows(e) {
 		return
@@ -147,7 +147,7 @@ func (g *gatherer) call(id state.StepID) {
 	if result == nil || result.Value == nil || s.Items == 0 && !g.hasRoom() {
 		return
 	}
-	finished := apitype.FinishedCall{Module: s.Module, Target: s.Target, Arguments: g.values(firstArguments(g.v, s)), Result: g.value(result.Value)}
+	finished := apitype.FinishedCall{Module: s.Module, Target: s.Target, Arguments: g.values(originalArguments(g.v, s)), Result: g.value(result.Value)}
 	if s.Items > 0 {
 		g.doc.Batches = append(g.doc.Batches, finished)
 	} else {
@@ -155,8 +155,8 @@ func (g *gatherer) call(id state.StepID) {
 	}
 }
 
-// firstArguments are those with which a step was called, before any repair.
-func firstArguments(v *state.View, s *state.Step) []state.Value {
+// originalArguments returns the arguments with which a step was called, before any repair.
+func originalArguments(v *state.View, s *state.Step) []state.Value {
 	arguments := slices.Clone(s.Arguments)
 	for _, e := range slices.Backward(slices.Collect(v.Attempts(s.ID()))) {
 		if e.Repair == nil {
@@ -164,7 +164,7 @@ func firstArguments(v *state.View, s *state.Step) []state.Value {
 		}
 		for _, a := range slices.Backward(e.Repair.Former) {
 			switch {
-			case a.Index >= len(arguments): // a later repair has dropped it
+			case a.Index >= len(arguments): // dropped by a later repair
 			case a.Added():
 				arguments = arguments[:a.Index]
 			default:
@@ -175,19 +175,19 @@ func firstArguments(v *state.View, s *state.Step) []state.Value {
 	return arguments
 }
 
-// gatherer collects values, with those behind their handles.
-type gatherer struct {
+// valueCollector collects values, and the results that their handles refer to.
+type valueCollector struct {
 	v   *state.View
-	run seenRun
+	run visibleRun
 	doc apitype.StepValues
 }
 
-func (g *gatherer) hasRoom() bool {
-	g.doc.Cut = g.doc.Cut || len(g.doc.Calls)+len(g.doc.Results) >= mostValues
+func (g *valueCollector) hasRoom() bool {
+	g.doc.Cut = g.doc.Cut || len(g.doc.Calls)+len(g.doc.Results) >= maxStepValues
 	return !g.doc.Cut
 }
 
-func (g *gatherer) values(all []state.Value) []apitype.ExactValue {
+func (g *valueCollector) values(all []state.Value) []apitype.ExactValue {
 	out := []apitype.ExactValue{}
 	for i := range all {
 		out = append(out, g.value(&all[i]))
@@ -195,7 +195,7 @@ func (g *gatherer) values(all []state.Value) []apitype.ExactValue {
 	return out
 }
 
-func (g *gatherer) value(value *state.Value) apitype.ExactValue {
+func (g *valueCollector) value(value *state.Value) apitype.ExactValue {
 	for _, ref := range value.References {
 		id, ok := state.ParseExecutionID(ref.ID)
 		if _, known := g.doc.Results[ref.ID]; known || !ok || ref.Kind != state.KindExecution {

@@ -12,24 +12,26 @@ import (
 )
 
 const (
-	// readTime is how long a read waits for a majority, decideTime how long a change does. A client gives up later.
-	readTime   = 5 * time.Second
-	decideTime = 10 * time.Second
+	// readTimeout and decideTimeout are how long a read and a write wait for a quorum. Both are
+	// shorter than the client's timeout.
+	readTimeout   = 5 * time.Second
+	decideTimeout = 10 * time.Second
 )
 
-// writeJSON answers with a document. HTML characters are left alone: nothing here is ever taken for HTML.
+// writeJSON responds with a JSON document. HTML characters are not escaped, because the response is
+// never interpreted as HTML.
 func writeJSON(w http.ResponseWriter, status int, doc any) {
 	body, err := encodeJSON(doc)
 	if err != nil {
 		status, body = http.StatusInternalServerError, []byte(`{"error":"internal","message":"the document cannot be written"}`+"\n")
 	}
-	body = zipped(w, body)
+	body = maybeGzip(w, body)
 	h := w.Header()
 	h.Set("Content-Type", "application/json; charset=utf-8")
 	h.Set("Cache-Control", "no-store")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that has gone
+	_, _ = w.Write(body) // fails only if the client disconnected
 }
 
 func encodeJSON(doc any) ([]byte, error) {
@@ -44,7 +46,7 @@ func writeDocument(b *bytes.Buffer, doc any) error {
 	return e.Encode(doc)
 }
 
-// wantsStale reads the consistency that a request asks for.
+// wantsStale reports whether a request asks for stale consistency.
 func wantsStale(r *http.Request) (bool, error) {
 	switch c := r.URL.Query().Get("consistency"); c {
 	case "", "default", "linearizable":
@@ -56,13 +58,14 @@ func wantsStale(r *http.Request) (bool, error) {
 	}
 }
 
-// read gives the view that a request asks for and says in the reply's headers what it is.
+// read returns a view with the requested consistency, and reports its index and staleness in the
+// response headers.
 func (s *Server) read(w http.ResponseWriter, r *http.Request) (Reading, error) {
 	stale, err := wantsStale(r)
 	if err != nil {
 		return Reading{}, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	reading, err := s.State.Read(ctx, stale)
 	if err != nil {
@@ -72,14 +75,14 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) (Reading, error) {
 	if stale {
 		age := reading.StaleFor.Milliseconds()
 		if reading.StaleFor < 0 {
-			age = -1 // whole, so that it is not taken for "just now"
+			age = -1 // a full millisecond, so that it is not mistaken for "just now"
 		}
 		w.Header().Set("Coflux-Stale-For", strconv.FormatInt(age, 10))
 	}
 	return reading, nil
 }
 
-// readWorkspace is read for a request about a workspace of its project.
+// readWorkspace is like read, and also checks access to a workspace of the request's project.
 func (s *Server) readWorkspace(w http.ResponseWriter, r *http.Request, id string) (Reading, error) {
 	sees, err := s.scope(r)
 	if err != nil {
@@ -93,7 +96,8 @@ func (s *Server) readWorkspace(w http.ResponseWriter, r *http.Request, id string
 	return reading, err
 }
 
-// readRuns is readWorkspace for a request about runs, which may be another workspace's.
+// readRuns is like readWorkspace, and also checks access to runs, which may belong to another
+// workspace.
 func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace string, runs ...string) (Reading, error) {
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {

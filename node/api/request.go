@@ -16,7 +16,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// readBody reads the object that a request carries.
+// readBody reads the JSON object in a request body.
 func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 	data, err := io.ReadAll(r.Body)
 	var large *http.MaxBytesError
@@ -24,23 +24,24 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 	case errors.As(err, &large):
 		return nil, err
 	case err != nil:
-		w.Header().Set("Connection", "close") // the rest of the body is not waited for
+		w.Header().Set("Connection", "close") // do not wait for the rest of the body
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // set by guarded
-	r.Body = io.NopCloser(bytes.NewReader(data))                   // for passOn
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // set by withGuards
+	r.Body = io.NopCloser(bytes.NewReader(data))                   // for forward
 	b, err := fields.Parse(data)
 	if err == nil {
-		noteOf(r).read(b)
+		auditRecordOf(r).addBodySubjects(b)
 	}
 	return b, err
 }
 
-// decideFor submits a request in the name of the client, waits for the decision, and notes its index in the headers of the reply.
+// decideFor submits a request on behalf of the client, waits for the decision, and reports its log
+// index in the response headers.
 func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), decideTime)
+	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
-	if _, proven := req.(*scheduler.CallWebhook); !proven { // which has a secret in the place of a principal
+	if _, isWebhook := req.(*scheduler.CallWebhook); !isWebhook { // webhook calls have a secret instead of a principal
 		req = &scheduler.Asked{By: PrincipalOf(ctx), Request: req}
 	}
 	reply, err := s.State.Decide(ctx, req)
@@ -55,18 +56,19 @@ func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler
 		return scheduler.Answer{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
-	noteOf(r).answered(reply.Answer)
+	auditRecordOf(r).addAnswerSubjects(reply.Answer)
 	return reply.Answer, nil
 }
 
-// decideOnce is decideFor for a request that must not be decided twice. If the client gave no id, the node makes one. Log time can be so far from this
-// machine's clock that a fresh id counts as expired: then the node makes another one from log time.
+// decideOnce is like decideFor, for a request that must not be decided twice. If the client
+// supplied no id, the node generates one. Log time can differ so much from the local clock that a
+// fresh id counts as expired; in that case the node generates another id from log time.
 func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req scheduler.Request, id *string) (scheduler.Answer, error) {
 	if *id != "" {
 		return s.decideFor(w, r, req)
 	}
 	*id = ulid.Make().String()
-	noteOf(r).about("requestId", *id)
+	auditRecordOf(r).addSubject("requestId", *id)
 	answer, err := s.decideFor(w, r, req)
 	var refused *scheduler.Error
 	if !errors.As(err, &refused) || refused.Code != scheduler.CodeExpired {
@@ -77,7 +79,7 @@ func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req schedule
 		return answer, err
 	}
 	*id = ulid.MustNew(min(at, ulid.MaxTime()), rand.Reader).String()
-	noteOf(r).about("requestId", *id)
+	auditRecordOf(r).addSubject("requestId", *id)
 	return s.decideFor(w, r, req)
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// rerunStep makes a new attempt of a step.
+// rerunStep creates a new attempt of a step.
 func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
 	q := &scheduler.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
 		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures}

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// resume ends the pause in which a recovered or restored mesh begins. A repeat changes nothing.
+// resume ends the pause in which a recovered or restored mesh starts. It is idempotent.
 func (s *Server) resume(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
 	for _, n := range s.Nodes.List(r.Context()).Nodes {
 		if n.Role == apitype.RoleOther && n.State == "alive" {

@@ -7,14 +7,15 @@ import (
 	"net/http"
 )
 
-// rotate answers as if storage had been rotated. Histories here are not kept in epochs, so there is nothing to do.
+// rotate responds as if storage had been rotated. History is not stored in epochs here, so there is
+// nothing to do.
 func (s *Server) rotate(w http.ResponseWriter, _ *http.Request) error {
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// super tells whether a token is the super token. Without a configured one none is.
-func (s *Server) super(token string) bool {
+// isSuperToken reports whether token is the super token. It returns false if none is configured.
+func (s *Server) isSuperToken(token string) bool {
 	want, err := hex.DecodeString(s.SuperTokenHash)
 	if token == "" || err != nil || len(want) != sha256.Size {
 		return false
@@ -23,7 +24,7 @@ func (s *Server) super(token string) bool {
 	return subtle.ConstantTimeCompare(got[:], want) == 1
 }
 
-// ValidTokenHash tells whether a text is the SHA-256 of a token, in hex.
+// ValidTokenHash reports whether text is a hex-encoded SHA-256 hash.
 func ValidTokenHash(text string) bool {
 	raw, err := hex.DecodeString(text)
 	return err == nil && len(raw) == sha256.Size

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// rotateSecret gives the mesh a new secret.
+// rotateSecret replaces the mesh secret.
 func (s *Server) rotateSecret(w http.ResponseWriter, r *http.Request) error {
 	token, err := s.ReplaceSecret(r.Context())
 	if err != nil {

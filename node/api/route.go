@@ -86,8 +86,8 @@ func action[Req any](path string, needs permission, h func(*Server, http.Respons
 }
 
 // callUnchecked is like call for a handler that validates more than tags can express. It is also
-// called for an invalid body, adds its own findings to b, and must return b.Err() before it acts. One
-// refusal then names all invalid fields.
+// called for an invalid body, adds its own findings to b, and must return b.Err() before it acts.
+// One refusal then names all invalid fields.
 func callUnchecked[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) route {
 	return post(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		reply, err := h(s, w, r, b, req)

@@ -16,8 +16,8 @@ var routes = func() (all []route) {
 	return all
 }()
 
-// sections is the table of routes: all that can be requested over HTTP. The OpenAPI document and the
-// reference are generated from it, in this order.
+// sections is the table of routes: all that can be requested over HTTP. The OpenAPI document and
+// the reference are generated from it, in this order.
 var sections = []section{
 	{"Runs", []route{
 		callUnchecked("/api/submit_workflow", permSubmit, (*Server).submitWorkflow,
@@ -154,7 +154,7 @@ var sections = []section{
 		action("/api/forget_trigger", permSubmit, (*Server).forgetTrigger,
 			"empty the memory of a trigger, so that everything is new to it").
 			withNotes("What it has found and not started yet is dropped."),
-		actionUnchecked("/api/look_trigger", permSubmit, (*Server).lookTrigger,
+		actionUnchecked("/api/look_trigger", permSubmit, (*Server).pollTrigger,
 			"have a trigger look now").
 			withNotes("The answer does not wait for the look."),
 		callUnchecked("/api/test_trigger", permSubmit, (*Server).testTrigger,
@@ -184,10 +184,10 @@ var sections = []section{
 			"the next due times of a schedule"),
 		getQuery("/topics/calendars", permRead, (*Server).calendars,
 			"the calendars by name, with their holidays"),
-		actionUnchecked("/api/set_calendar", permOperates, (*Server).setCalendar,
+		actionUnchecked("/api/set_calendar", permOperateMesh, (*Server).setCalendar,
 			"make or change a calendar, which says on which days schedules run").
 			withNotes("What is left out stays as it is. The next due times of its schedules move at once."),
-		action("/api/delete_calendar", permOperates, (*Server).deleteCalendar,
+		action("/api/delete_calendar", permOperateMesh, (*Server).deleteCalendar,
 			"delete a calendar that no schedule names"),
 		getQuery("/api/due_times", permRead, (*Server).dueTimes,
 			"when all schedules are due in the next hours"),
@@ -252,7 +252,7 @@ var sections = []section{
 			withQuery(apitype.DeskFileQuery{}).withReply(content("application/octet-stream")),
 		action("/api/desk/stop", permDesk, (*Server).stopAtDesk,
 			"cancel a run of the caller"),
-		actionUnchecked("/api/desk/mail", permDesk, (*Server).wishMail,
+		actionUnchecked("/api/desk/mail", permDesk, (*Server).requestMail,
 			"send a mail when a run of the caller has ended").
 			withNotes("A run has one mail at most."),
 		call("/api/open_link", permOpen, (*Server).openLink,
@@ -314,7 +314,7 @@ var sections = []section{
 			"create a token for a person or a program"),
 		action("/api/revoke_token", permAdmin, (*Server).revokeToken,
 			"revoke a token"),
-		getQuery("/api/audit", permAdmins, (*Server).auditLog,
+		getQuery("/api/audit", permAdminMesh, (*Server).auditLog,
 			"who did what through which node").
 			withNotes("Each node notes the changes that clients make through it, and the requests that it refuses because the client is not entitled to them."),
 		call("/api/login", permOpen, (*Server).login,
@@ -322,13 +322,13 @@ var sections = []section{
 			withNotes("Sets a cookie with the token, which the browser sends from then on and no page can read."),
 		raw("POST", "/api/logout", permOpen, (*Server).logout,
 			"have it forget the token"),
-		get("/topics/issuers", permAdmins, (*Server).issuers,
+		get("/topics/issuers", permAdminMesh, (*Server).issuers,
 			"the OpenID providers whose tokens are accepted").
 			withQuery(apitype.ReadQuery{}),
-		action("/api/add_issuer", permAdmins, (*Server).addIssuer,
+		action("/api/add_issuer", permAdminMesh, (*Server).addIssuer,
 			"accept the tokens of an OpenID provider").
 			withNotes("Either audiences or clientId is needed. The node asks the provider for its keys, unless they are given."),
-		action("/api/remove_issuer", permAdmins, (*Server).removeIssuer,
+		action("/api/remove_issuer", permAdminMesh, (*Server).removeIssuer,
 			"end the access of all that a provider has vouched for"),
 		get("/api/logins", permOpen, (*Server).logins,
 			"the providers with which people can log in on the page"),
@@ -336,7 +336,7 @@ var sections = []section{
 			"send a browser to a provider, so that somebody logs in there").
 			withQuery(apitype.StartLoginQuery{}).withReply(content("text/html")).
 			withNotes("For browsers."),
-		raw("GET", loginReturn, permOpen, (*Server).finishLogin,
+		raw("GET", loginCallbackPath, permOpen, (*Server).finishLogin,
 			"where the provider sends it back to").
 			withQuery(apitype.FinishLoginQuery{}).withReply(content("text/html")).
 			withNotes("For browsers. Sets a cookie as a login with a token does, and goes on to the page."),
@@ -344,22 +344,22 @@ var sections = []section{
 	{"Mesh", []route{
 		get("/api/nodes", permRead, (*Server).nodes,
 			"the nodes of the mesh, as this node sees them"),
-		raw("POST", "/api/rotate_secret", permAdmins, (*Server).rotateSecret,
+		raw("POST", "/api/rotate_secret", permAdminMesh, (*Server).rotateSecret,
 			"give the mesh a new secret, so that nobody gets in with the old one").
 			withReply(apitype.Rotated{}),
-		callUnchecked("/api/create_join_token", permAdmins, (*Server).createJoinToken,
+		callUnchecked("/api/create_join_token", permAdminMesh, (*Server).createJoinToken,
 			"let machines join the mesh"),
-		callUnchecked("/api/remove_node", permAdmins, (*Server).removeNode,
+		callUnchecked("/api/remove_node", permAdminMesh, (*Server).removeNode,
 			"take a node out of the mesh for good, or say how far the removal is"),
-		action("/api/lose_node", permOperates, (*Server).loseNode,
+		action("/api/lose_node", permOperateMesh, (*Server).loseNode,
 			"say that the machine of a node that is out of contact is off, so that nothing waits for it"),
-		action("/api/drain_node", permOperates, (*Server).drainNode,
+		action("/api/drain_node", permOperateMesh, (*Server).drainNode,
 			"keep new work away from a node or worker, or let it take work again"),
-		action("/api/set_lease", permAdmins, (*Server).setLease,
+		action("/api/set_lease", permAdminMesh, (*Server).setLease,
 			"change how long work may be out of contact before it is given up"),
-		action("/api/resume", permOperates, (*Server).resume,
+		action("/api/resume", permOperateMesh, (*Server).resume,
 			"let work start again in a mesh that was recovered or restored"),
-		raw("GET", "/api/backup", permAdmins, (*Server).backup,
+		raw("GET", "/api/backup", permAdminMesh, (*Server).backup,
 			"a backup of the whole mesh, as one file").
 			withQuery(apitype.BackupQuery{}).withReply(content("application/zstd")),
 		raw("POST", "/api/rotate_epoch", permSuper, (*Server).rotate,
@@ -378,7 +378,7 @@ var sections = []section{
 		raw("GET", "/ca.pem", permOpen, (*Server).authority,
 			"the certificate of the mesh's authority").
 			withQuery(apitype.CertificateQuery{}).withReply(content("application/x-pem-file")),
-		raw("GET", "/debug/pprof/{name...}", permAdmins, (*Server).profile,
+		raw("GET", "/debug/pprof/{name...}", permAdminMesh, (*Server).profile,
 			"Go's profiles of this node, with --pprof").
 			withReply(content("application/octet-stream")),
 	}},

@@ -14,10 +14,10 @@ import (
 type runDoc struct {
 	CreatedAt int64               `json:"createdAt"`
 	CreatedBy *apitype.Actor      `json:"createdBy"`
-	Schedule  string              `json:"schedule,omitempty"` // that has started it
+	Schedule  string              `json:"schedule,omitempty"` // the schedule that started it
 	Labels    map[string]string   `json:"labels,omitempty"`
-	Parent    *apitype.ExecRef    `json:"parent"`   // the execution that called the workflow, null for a run that was submitted
-	Requires  map[string][]string `json:"requires"` // tags that nodes have to provide, for all steps
+	Parent    *apitype.ExecRef    `json:"parent"`   // the calling execution; null for a submitted run
+	Requires  map[string][]string `json:"requires"` // tags that nodes must provide, for all steps
 	Steps     map[string]*stepDoc `json:"steps"`    // by id; step 1 is the workflow itself
 }
 
@@ -33,46 +33,48 @@ type stepDoc struct {
 	Retries     *apitype.Retries               `json:"retries"`
 	Recurrent   bool                           `json:"recurrent"`
 	Durable     bool                           `json:"durable,omitempty"`
-	Items       int                            `json:"items,omitempty"` // how many calls it makes, one after the other, if it is a batch of task.map()
-	Item        *apitype.BatchItem             `json:"item,omitempty"`  // set if it stands for an item that was in a batch before
-	Timeout     int64                          `json:"timeout"`         // of each attempt, ms; 0 = none
-	Requires    map[string][]string            `json:"requires"`        // tags that the node has to provide
+	Items       int                            `json:"items,omitempty"` // number of sequential calls, for a batch of task.map()
+	Item        *apitype.BatchItem             `json:"item,omitempty"`  // set if the step represents an item from an earlier batch
+	Timeout     int64                          `json:"timeout"`         // per attempt, ms; 0 = none
+	Requires    map[string][]string            `json:"requires"`        // tags that the node must provide
 	CreatedAt   int64                          `json:"createdAt"`
 	Executions  map[string]*executionDoc       `json:"executions"`            // by attempt
-	Streams     map[string]apitype.StreamFacts `json:"streams,omitempty"`     // that it has written, by id
-	Checkpoints map[string]*valueDoc           `json:"checkpoints,omitempty"` // that its next attempt would find, by name
+	Streams     map[string]apitype.StreamFacts `json:"streams,omitempty"`     // streams that it wrote, by id
+	Checkpoints map[string]*valueDoc           `json:"checkpoints,omitempty"` // checkpoints visible to its next attempt, by name
 }
 
 type executionDoc struct {
 	ExecutionID  string                          `json:"executionId"`
 	WorkspaceID  string                          `json:"workspaceId"`
-	Node         *string                         `json:"node"`                  // the name of the node that it was given to
-	SilentSince  *int64                          `json:"silentSince,omitempty"` // since when its node is out of contact
+	Node         *string                         `json:"node"`                  // name of the assigned node
+	SilentSince  *int64                          `json:"silentSince,omitempty"` // when contact with its node was lost
 	CreatedAt    int64                           `json:"createdAt"`
 	CreatedBy    *apitype.Actor                  `json:"createdBy"`
-	ExecuteAfter *int64                          `json:"executeAfter"` // it does not start before
-	AssignedAt   *int64                          `json:"assignedAt"`   // when a node got it
+	ExecuteAfter *int64                          `json:"executeAfter"` // earliest start time
+	AssignedAt   *int64                          `json:"assignedAt"`   // when it was assigned to a node
 	CompletedAt  *int64                          `json:"completedAt"`
-	Groups       map[string]*string              `json:"groups"`       // names of the groups that it has opened, by number
-	Assets       map[string]apitype.AssetSummary `json:"assets"`       // that it has made, by id
-	Dependencies map[string]any                  `json:"dependencies"` // what it has waited for or looked at, by id
-	Children     []apitype.Child                 `json:"children"`     // the calls that it has made, in their order
-	Inputs       map[string]inputStatus          `json:"inputs"`       // questions that it has asked, by id
+	Groups       map[string]*string              `json:"groups"`       // names of the groups that it opened, by number
+	Assets       map[string]apitype.AssetSummary `json:"assets"`       // assets that it created, by id
+	Dependencies map[string]any                  `json:"dependencies"` // what it waited for or read, by id
+	Children     []apitype.Child                 `json:"children"`     // calls that it made, in order
+	Inputs       map[string]inputStatus          `json:"inputs"`       // questions that it asked, by id
 	Result       any                             `json:"result"`       // null until it has ended
-	Metrics      map[string]any                  `json:"metrics"`      // how its metrics are drawn, by name
-	// Reason says why no session could take it, or the execution that it waits for, however many slots were free.
+	Metrics      map[string]any                  `json:"metrics"`      // how its metrics are plotted, by name
+	// Reason explains why no session could run this execution, or the one that it waits for, even
+	// with free slots.
 	Reason string `json:"reason,omitempty"`
-	// Deployment is the deployed code that it runs, while that version is kept. Files is the beginning of a digest of the files that its node has of the
-	// module by itself: executions with the same one run the same code.
+	// Deployment is the deployed code that the execution runs, as long as that version is retained.
+	// Files is a prefix of the digest of the node's local files for the module: executions with the
+	// same digest run the same code.
 	Deployment *apitype.Deployed `json:"deployment,omitempty"`
 	Files      string            `json:"files,omitempty"`
-	// Used is left out until its node has said it.
+	// Used is the resource usage. It is omitted until the node has reported it.
 	Used *apitype.Usage `json:"used,omitempty"`
-	// FailedItems is how many calls of a batch have failed for good. The log names them.
+	// FailedItems is the number of calls in a batch that failed permanently. The log lists them.
 	FailedItems int `json:"failedItems,omitempty"`
-	// Repair is what the person who has made the attempt has changed.
+	// Repair describes the changes made by the user who created the attempt.
 	Repair *apitype.Repair `json:"repair,omitempty"`
-	// Warnings say where a durable run may have repeated or dropped a call.
+	// Warnings report where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -110,32 +112,33 @@ func newDependency(v *state.View, d *state.Dependency) any {
 	return resultDependency{"result", newExecRef(v, on, "", "")}
 }
 
-// seenRun is a run as seen from a workspace of its project: with the executions of its own workspace and of that one;
-// steps without such are hidden.
-type seenRun struct {
+// visibleRun is a run as viewed from a workspace of its project. It shows the executions in the
+// run's own workspace and in the viewing workspace. Steps with no such executions are hidden.
+type visibleRun struct {
 	*state.Run
 	from string
 }
 
-// seeRun gives a run as seen from a workspace; ok is false when there is none in the workspace's project.
-func seeRun(v *state.View, workspace, id string) (r seenRun, ok bool) {
+// findVisibleRun returns a run as viewed from a workspace. ok is false if the workspace's project
+// has no such run.
+func findVisibleRun(v *state.View, workspace, id string) (r visibleRun, ok bool) {
 	run := v.Run(id)
 	if run == nil || run.Workspace != workspace && v.Project(run.Workspace) != v.Project(workspace) {
-		return seenRun{}, false
+		return visibleRun{}, false
 	}
-	return seenRun{run, workspace}, true
+	return visibleRun{run, workspace}, true
 }
 
-func (r seenRun) shows(e *state.Execution) bool {
+func (r visibleRun) shows(e *state.Execution) bool {
 	return e.Workspace == r.Workspace || e.Workspace == r.from
 }
 
-func (r seenRun) showsStream(s *state.Stream) bool {
+func (r visibleRun) showsStream(s *state.Stream) bool {
 	return s.Workspace == r.Workspace || s.Workspace == r.from
 }
 
-// latest is the newest attempt of a step that is shown, nil when there is none.
-func (r seenRun) latest(v *state.View, step int) (latest *state.Execution) {
+// latest returns the newest visible attempt of a step, or nil if there is none.
+func (r visibleRun) latest(v *state.View, step int) (latest *state.Execution) {
 	for e := range v.Attempts(state.StepID{Run: r.ID, Number: step}) {
 		if r.shows(e) {
 			latest = e
@@ -144,9 +147,10 @@ func (r seenRun) latest(v *state.View, step int) (latest *state.Execution) {
 	return latest
 }
 
-// newRunDoc builds the whole document; nil for a run that is not to be seen from the workspace.
+// newRunDoc builds the full run document. It returns nil if the run is not visible from the
+// workspace.
 func newRunDoc(v *state.View, workspace, id string) *runDoc {
-	run, ok := seeRun(v, workspace, id)
+	run, ok := findVisibleRun(v, workspace, id)
 	if !ok {
 		return nil
 	}
@@ -169,10 +173,10 @@ func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
 	return doc
 }
 
-func newStepDoc(v *state.View, run seenRun, s *state.Step, why reasons) *stepDoc {
+func newStepDoc(v *state.View, run visibleRun, s *state.Step, why reasons) *stepDoc {
 	doc := &stepDoc{
 		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*valueDoc{},
-		CacheConfig: newCache(s.Cache), CacheKey: keyStart(s.CacheKey), MemoKey: keyStart(s.MemoKey), Retries: newRetries(s.Retries),
+		CacheConfig: newCache(s.Cache), CacheKey: keyPrefix(s.CacheKey), MemoKey: keyPrefix(s.MemoKey), Retries: newRetries(s.Retries),
 		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, Item: newBatchItem(s), CreatedAt: s.CreatedAt,
 		Executions: map[string]*executionDoc{}, Streams: map[string]apitype.StreamFacts{},
 	}
@@ -246,8 +250,8 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 	return doc
 }
 
-// newChildDocs lists what an execution called, in the order of its calls: the steps that it made, and, each once, those
-// that were there already.
+// newChildDocs lists an execution's calls in order: the steps that it created and, once each, the
+// existing steps that it reused.
 func newChildDocs(v *state.View, parent state.ExecutionID) []apitype.Child {
 	type call struct {
 		request int64
@@ -278,12 +282,12 @@ func newChildDocs(v *state.View, parent state.ExecutionID) []apitype.Child {
 	return docs
 }
 
-// keyStart is as much of a key as is shown.
-func keyStart(key string) *string {
+// keyPrefix returns the part of a key that is displayed.
+func keyPrefix(key string) *string {
 	return apitype.OrNil(key[:min(len(key), 10)])
 }
 
-// nodeName is the name of the node with an id, nil for no id.
+// nodeName returns the name of the node with the given id, or nil if id is empty.
 func nodeName(v *state.View, id string) *string {
 	if id == "" {
 		return nil

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// maxRuns is the largest page of runs.
+	// maxRuns is the maximum page size of a run list.
 	maxRuns = 500
-	// maxHours bounds the hours of which runs are counted.
+	// maxHours is the maximum number of hours for which runs are counted.
 	maxHours = 7 * 24
 	hour     = 60 * 60 * 1000
 )
 
-// The states of a run. failed stands for abandoned runs, too, where runs are selected.
+// Run statuses. In a filter, failed also matches abandoned runs.
 const (
 	statusQueued, statusRunning, statusWaiting                      = "queued", "running", "waiting"
 	statusCompleted, statusFailed, statusCancelled, statusAbandoned = "completed", "failed", "cancelled", "abandoned"
@@ -37,10 +37,10 @@ var statusNames = []string{statusQueued, statusRunning, statusWaiting, statusCom
 // runFilter selects runs of a workspace.
 type runFilter struct {
 	workspace string
-	// module and target are those of the workflow. Without a module, it may be in any.
+	// module and target identify the workflow. An empty module matches any module.
 	module, target string
-	statuses       []string // none = all
-	since          int64    // created then or later
+	statuses       []string // empty means all
+	since          int64    // created at or after this time
 	before         int64    // created before, or at the same time with a smaller id
 	beforeID       string
 	search         []string // see archive.ParseSearch
@@ -50,7 +50,8 @@ func (f *runFilter) wants(status string) bool {
 	return len(f.statuses) == 0 || slices.Contains(f.statuses, status)
 }
 
-// query asks for the archived runs of the filter; ok is false if it selects none.
+// query returns the archive query for the filter. ok is false if the filter can match no archived
+// run.
 func (f *runFilter) query(limit int) (q archive.Query, ok bool) {
 	q = archive.Query{Workspace: f.workspace, Module: f.module, Target: f.target, Since: f.since, Before: f.before, BeforeID: f.beforeID, Search: f.search, Limit: limit}
 	for outcome := state.ResultValue; outcome <= state.ResultSuspended && len(f.statuses) > 0; outcome++ {
@@ -61,7 +62,7 @@ func (f *runFilter) query(limit int) (q archive.Query, ok bool) {
 	return q, len(f.statuses) == 0 || len(q.Outcomes) > 0
 }
 
-// live walks the runs of the filter that are in the tables, whatever their status, the newest first.
+// live iterates over the unarchived runs that match the filter, ignoring status, newest first.
 func (f *runFilter) live(v *state.View) func(yield func(*state.Run) bool) {
 	return func(yield func(*state.Run) bool) {
 		runs := v.RunsByWorkspace(f.workspace, f.before, f.beforeID)
@@ -76,7 +77,7 @@ func (f *runFilter) live(v *state.View) func(yield func(*state.Run) bool) {
 	}
 }
 
-// parseRunFilter reads the parameters that select runs.
+// parseRunFilter parses the query parameters that select runs.
 func parseRunFilter(r *http.Request) (f runFilter, err error) {
 	if f.workspace, err = fields.RequiredParam(r.URL.Query(), "workspaceId"); err != nil {
 		return f, err
@@ -119,7 +120,7 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 	return f, err
 }
 
-// maxTime is the last moment that a parameter takes, in the year 5138.
+// maxTime is the latest timestamp that a parameter accepts, in the year 5138.
 const maxTime = 100_000_000_000_000
 
 func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunPage, error) {
@@ -156,7 +157,7 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 	return &page, nil
 }
 
-// newRunsPage lists the runs of a filter, newest first, together with the archived ones.
+// newRunsPage merges the live runs that match a filter with the archived ones, newest first.
 func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) apitype.RunPage {
 	page := apitype.RunPage{Runs: []apitype.RunSummary{}}
 	for _, p := range archived {
@@ -165,7 +166,7 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 	live, writing := 0, scheduler.WritingRuns(v)
 	for run := range filter.live(v) {
 		status, root, last := waiting.status(v, run)
-		if !filter.wants(status) || len(filter.search) > 0 && !archive.Found(archive.Words(v, v, run.ID), filter.search) {
+		if !filter.wants(status) || len(filter.search) > 0 && !archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search) {
 			continue
 		}
 		if live++; live > limit+1 {
@@ -197,7 +198,8 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 	return page
 }
 
-// startsAt is when the time of an execution comes, 0 if it does not wait for that.
+// startsAt returns the scheduled start of an execution, or 0 if it is not waiting for its start
+// time.
 func startsAt(e *state.Execution) int64 {
 	if e.Due || e.Result != nil {
 		return 0
@@ -205,7 +207,8 @@ func startsAt(e *state.Execution) int64 {
 	return e.ExecuteAfter
 }
 
-// countHours counts the runs of the last hours by their status. Of the filter, only the workflow matters.
+// countHours counts the runs of recent hours by status. It uses only the workspace and workflow of
+// the filter.
 func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waiting) ([]apitype.Hour, error) {
 	now := max(time.Now().UnixMilli(), v.Time())
 	first := now - now%hour - int64(hours-1)*hour
@@ -231,7 +234,7 @@ func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter
 	return out, nil
 }
 
-// parseRunsCursor reads the cursor of a page, empty for the first one.
+// parseRunsCursor parses a pagination cursor, which is empty for the first page.
 func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	if cursor == "" {
 		return 0, "", nil
@@ -244,7 +247,8 @@ func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	return before, id, nil
 }
 
-// waiting has the oldest open question of each run that waits for a person, also through the workflows that it called.
+// waiting maps each run that is waiting for user input, directly or through workflows that it
+// called, to its oldest open question.
 type waiting map[string]*state.Input
 
 func newWaiting(v *state.View, workspace string) waiting {
@@ -265,10 +269,10 @@ func newWaiting(v *state.View, workspace string) waiting {
 	return runs
 }
 
-// status is the state of a run that is in the tables. root is the latest attempt of its workflow, and last what that has become; both are nil if
-// there is none.
+// status returns the status of an unarchived run. root is the latest attempt of its workflow step,
+// and last is the execution that root ultimately led to. Both are nil if there is no attempt.
 func (w waiting) status(v *state.View, run *state.Run) (status string, root, last *state.Execution) {
-	if root = (seenRun{run, run.Workspace}).latest(v, 1); root != nil {
+	if root = (visibleRun{run, run.Workspace}).latest(v, 1); root != nil {
 		last = scheduler.Last(v, root.ID())
 	}
 	if status = runStatus(last); w[run.ID] != nil && (last == nil || last.Result == nil) {
@@ -277,7 +281,8 @@ func (w waiting) status(v *state.View, run *state.Run) (status string, root, las
 	return status, root, last
 }
 
-// questionLine is the title of a question and the first line of its text, with its values and without Markdown's marks.
+// questionLine returns the title of a question and the first line of its text, with placeholders
+// filled in and Markdown markup removed.
 func questionLine(in *state.Input) string {
 	pairs := []string{"**", "", "`", ""}
 	for _, p := range in.Placeholders {

@@ -13,23 +13,25 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Archive has the runs that have left the tables.
+// Archive provides access to the runs that have been moved out of the state tables.
 type Archive interface {
-	// Beside gives the view with what the document of a run needs and v does not have because it is archived: the run itself, or
-	// others that it names.
+	// Beside returns v extended with the archived rows that a run's document needs: the run itself,
+	// or other runs that it refers to.
 	Beside(ctx context.Context, v *state.View, run string) (*state.View, error)
-	// WithRun gives the view with the rows of a run, also if it is archived. It adds nothing that the run names, and costs little when it is
-	// called again for the same run.
+	// WithRun returns a view that has the rows of a run, even an archived one. It adds nothing that
+	// the run refers to, and repeated calls for the same run are cheap.
 	WithRun(ctx context.Context, v *state.View, run string) (*state.View, error)
-	// List gives archived runs, the newest first.
+	// List returns archived runs, newest first.
 	List(ctx context.Context, v *state.View, q archive.Query) ([]archive.Run, error)
-	// Each walks all archived runs of a query, roughly the newest first. An error ends the walk.
+	// Each iterates over all archived runs that match a query, roughly newest first. An error ends
+	// the iteration.
 	Each(ctx context.Context, v *state.View, q archive.Query) iter.Seq2[*archive.Run, error]
-	// Items gives what a stream has from an item on, as far as one read goes; none if there is nothing yet.
+	// Items returns the items of a stream starting at item, as many as one read yields. It returns
+	// none if there are none yet.
 	Items(ctx context.Context, v *state.View, id state.StreamID, item int64) ([]state.Value, error)
 }
 
-// runStatus is the state of a run, told by the latest attempt of its root.
+// runStatus returns the status of a run, given the latest attempt of its root step.
 func runStatus(root *state.Execution) string {
 	switch {
 	case root == nil || root.Result == nil && root.Session == "":
@@ -40,7 +42,7 @@ func runStatus(root *state.Execution) string {
 	return statusOf(root.Result.Type.String())
 }
 
-// statusOf is the state of a run that has ended in a type of result.
+// statusOf returns the status of a run that ended with the given result type.
 func statusOf(outcome string) string {
 	switch outcome {
 	case state.ResultValue.String():
@@ -54,27 +56,27 @@ func statusOf(outcome string) string {
 	}
 }
 
-// run answers with the run document, or streams it.
+// run serves or streams the run document.
 func (s *Server) run(w http.ResponseWriter, r *http.Request) error {
 	if wantsStream(r) {
-		return s.streamRun(w, r, runForm{send: s.sendSteps, every: eventPause})
+		return s.streamRun(w, r, runStreamFormat{send: s.sendSteps, minInterval: minEventInterval})
 	}
-	v, run, err := s.seenRun(w, r)
+	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
 		return err
 	}
 	doc := newRunDoc(v, run.from, run.ID)
-	define(s.Metrics.Definitions(r.Context(), run.ID), doc.Steps)
+	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), doc.Steps)
 	writeJSON(w, http.StatusOK, doc)
 	return nil
 }
 
-// awaited is the document of /api/await_run.
+// awaited is the response of /api/await_run.
 type awaited struct {
-	Done   bool   `json:"done"`   // false when the time was up
-	Index  uint64 `json:"index"`  // of the state that was read
-	Result any    `json:"result"` // null until the run is over
-	// Reasons say why executions that the run waits for cannot begin, however many slots were free.
+	Done   bool   `json:"done"`   // false if the timeout expired
+	Index  uint64 `json:"index"`  // log index of the state that was read
+	Result any    `json:"result"` // null until the run has finished
+	// Reasons explain why executions that the run waits for cannot start, even with free slots.
 	Reasons []string `json:"reasons,omitempty"`
 	// Questions are the inputs that the run waits for.
 	Questions []string `json:"questions,omitempty"`
@@ -83,12 +85,12 @@ type awaited struct {
 const (
 	// maxAwait is the longest that await_run waits.
 	maxAwait = 5 * 60 * 1000
-	// relook is how often a waiter looks without having been told, as the watch of a view ends unnoticed when the replica
-	// is restored from a snapshot.
-	relook = 5 * time.Second
+	// recheckInterval is how often a waiter rereads the state without being woken, because a view's
+	// watch ends silently when the replica is restored from a snapshot.
+	recheckInterval = 5 * time.Second
 )
 
-// awaitRun answers when the root of a run has its outcome, or when the time is up.
+// awaitRun responds when the root step of a run has an outcome, or when the timeout expires.
 func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apitype.AwaitRunQuery) (*awaited, error) {
 	id := params.RunID
 	var doc awaited
@@ -116,32 +118,34 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string,
 	if err != nil {
 		return nil, err
 	}
-	ctx, done, err := s.lasting(r)
+	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	wait, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	defer cancel()
-	// What found reads besides may take longer than the wait: a run may have to be read from its archive.
-	v, _, err := s.until(wait, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
+	// What found reads besides may take longer than the wait: a run may have to be read from its
+	// archive.
+	v, _, err := s.waitUntil(wait, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
 	if err != nil {
 		return nil, err
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	w.Header().Set("Coflux-Index", strconv.FormatUint(v.Index(), 10))
 	return v, nil
 }
 
-// outcome gives the final result of a run, nil while there is none, and the view with what the result names.
+// outcome returns the final result of a run, or nil if there is none yet, and a view that contains
+// what the result refers to.
 func (s *Server) outcome(ctx context.Context, v *state.View, workspace, id string) (*state.View, *state.Result, error) {
 	v, err := s.Archive.Beside(ctx, v, id)
 	if err != nil {
 		return nil, nil, err
 	}
-	run, ok := seeRun(v, workspace, id)
+	run, ok := findVisibleRun(v, workspace, id)
 	if !ok {
-		return v, nil, noRun(v, workspace, id)
+		return v, nil, runNotFound(v, workspace, id)
 	}
 	if root := run.latest(v, 1); root != nil {
 		return v, scheduler.Outcome(v, root.ID()), nil
@@ -149,18 +153,19 @@ func (s *Server) outcome(ctx context.Context, v *state.View, workspace, id strin
 	return v, nil, nil
 }
 
-// until looks at the state, and again after each change of what was seen, until look has found something or ctx ends.
-func (s *Server) until(ctx context.Context, v *state.View, look func(*state.View) (bool, error)) (last *state.View, found bool, err error) {
+// waitUntil calls check on the state, and again whenever the data that it read changes, until check
+// returns true or ctx is done.
+func (s *Server) waitUntil(ctx context.Context, v *state.View, check func(*state.View) (bool, error)) (last *state.View, found bool, err error) {
 	for {
 		v = v.Watching()
-		if found, err := look(v); found || err != nil {
+		if found, err := check(v); found || err != nil {
 			return v, found, err
 		}
-		wait, cancel := context.WithTimeout(ctx, relook)
-		_ = v.Changed().Wait(wait) // looked at again in any case
+		wait, cancel := context.WithTimeout(ctx, recheckInterval)
+		_ = v.Changed().Wait(wait) // check runs again either way
 		cancel()
 		if ctx.Err() != nil {
-			// The steps that wait now need not have been there when the watch began.
+			// The steps that are waiting now may not have existed when the watch began.
 			if reading, err := s.State.Read(context.WithoutCancel(ctx), true); err == nil {
 				v = reading.View
 			}

@@ -8,8 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
-// addStatuses says how the runs of a schedule stand. Most have been archived, and each of these may need a file of its own, so the caller decides whether
-// to look for all of them or only for the newest run.
+// addStatuses fills in the statuses of a schedule's runs. Most are archived, and each may require
+// reading a separate file, so the caller chooses whether to look up all archived runs or only the
+// newest.
 func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, past []apitype.ScheduleOutcome, waiting waiting, all bool) {
 	for i, o := range row.Past {
 		if o.Run == "" {
@@ -27,8 +28,8 @@ func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Sche
 	}
 }
 
-// archivedRun finds an archived run by its id and the time of its creation. It returns nil if the run
-// cannot be read or was removed, because the lists that show its status are useful without it.
+// archivedRun finds an archived run by its id and the time of its creation. It returns nil if the
+// run cannot be read or was removed, because the lists that show its status are useful without it.
 func (s *Server) archivedRun(ctx context.Context, v *state.View, q archive.Query, id string, createdAt int64) *archive.Run {
 	q.Since, q.Before = createdAt, createdAt+1
 	for run, err := range s.Archive.Each(ctx, v, q) {

@@ -30,14 +30,15 @@ func newEachDoc(s *state.Schedule) *apitype.Each {
 	return doc
 }
 
-// schedules lists the schedules of a workspace by name, or the one that the parameter name names.
+// schedules lists the schedules of a workspace by name, or only the one selected by the name
+// parameter.
 func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apitype.SchedulesQuery) (map[string]apitype.Schedule, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	doc, why, waiting, only := map[string]apitype.Schedule{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
 	for row := range reading.View.Schedules(workspace) {
@@ -56,7 +57,7 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) apityp
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
 		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newEachDoc(s)}
 	if p.Each != nil {
-		doc.Waiting = []int64{} // they are no times
+		doc.Waiting = []int64{} // for a backfill, these are not times
 	}
 	if p.CatchUp == state.CatchUpAll {
 		doc.CatchUp = json.RawMessage(`"all"`)
@@ -100,7 +101,7 @@ func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *sched
 	return q
 }
 
-// putSchedule makes a schedule for a workflow that is registered, or changes one.
+// putSchedule creates a schedule for a registered workflow, or updates an existing schedule.
 func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
 	sub := &submission{given: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}}
 	maps.Copy(sub.named, bind.ParseNamed(b, req.NamedArguments))
@@ -110,7 +111,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := b.Err(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
 		return err
@@ -129,7 +130,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// scheduledArguments are the values that a schedule gives its workflow.
+// scheduledArguments returns the arguments that a schedule passes to its workflow.
 func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedule, sub *submission) (out []state.Value, err error) {
 	sub.Workspace, sub.Module, sub.Target = q.Workspace, q.Plan.Module, q.Plan.Target
 	if !q.Create {
@@ -175,7 +176,7 @@ func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request, req *api
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// runSchedule starts a run of a schedule at once.
+// runSchedule starts a run of a schedule immediately.
 func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) (*apitype.RunScheduleResponse, error) {
 	q := &scheduler.RunSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	answer, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
@@ -185,7 +186,7 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apityp
 	return &apitype.RunScheduleResponse{RunID: answer.RunID}, nil
 }
 
-// scheduleTimes gives the next due times of a schedule as texts in its time zone.
+// scheduleTimes serves the next due times of a schedule, formatted in its time zone.
 func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *apitype.ScheduleTimesQuery) (*apitype.ScheduleTimes, error) {
 	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {

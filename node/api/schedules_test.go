@@ -150,7 +150,8 @@ func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
 	}
 }
 
-// TestDueTimes are those of all schedules that start something, and a long list says that it goes on.
+// TestDueTimes are those of all schedules that start something, and a long list says that it goes
+// on.
 func TestDueTimes(t *testing.T) {
 	t.Parallel()
 	m := clocked(t) // on December 31, "seldom" would be due too
@@ -164,7 +165,7 @@ func TestDueTimes(t *testing.T) {
 		t.Fatal(err)
 	}
 	often := doc.Schedules["often"]
-	if len(doc.Schedules) != 2 || len(often.Times) != mostDue || !often.More || often.Times[1]-often.Times[0] != 60_000 || len(doc.Schedules["nightly"].Times) != 1 {
+	if len(doc.Schedules) != 2 || len(often.Times) != maxDueTimes || !often.More || often.Times[1]-often.Times[0] != 60_000 || len(doc.Schedules["nightly"].Times) != 1 {
 		t.Errorf("%+v", doc)
 	}
 }

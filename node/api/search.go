@@ -12,10 +12,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
-// maxMatches is how many matches a search gives.
+// maxMatches is the maximum number of search results.
 const maxMatches = 20
 
-// moduleMatch and targetMatch are the forms of a match; the higher the score the better.
+// moduleMatch and targetMatch are the kinds of search result. A higher score is better.
 type (
 	moduleMatch struct {
 		Type  string  `json:"type"` // module
@@ -26,7 +26,7 @@ type (
 		Type   string  `json:"type"` // workflow | task
 		Module string  `json:"module"`
 		Name   string  `json:"name"`
-		Run    *runRef `json:"run"` // a workflow's newest in memory
+		Run    *runRef `json:"run"` // a workflow's newest run in memory
 		Score  float64 `json:"score"`
 	}
 	runRef struct {
@@ -37,7 +37,7 @@ type (
 	}
 )
 
-// search finds modules and targets of a workspace by the beginnings of the parts of their names.
+// search finds the modules and targets of a workspace by prefixes of the words in their names.
 func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.SearchQuery) (*matchesDoc, error) {
 	if len(params.Query) > fields.MaxName {
 		return nil, invalid("query", "too_long", "a search has at most "+decimal(fields.MaxName)+" characters")
@@ -49,7 +49,7 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.
 	return &matchesDoc{newMatches(reading.View, params.WorkspaceID, params.Query)}, nil
 }
 
-// target is one that is registered or served.
+// target identifies a workflow or task that is registered or served.
 type target struct {
 	kind         state.TargetType
 	module, name string
@@ -70,15 +70,15 @@ func newMatches(v *state.View, workspace, text string) []any {
 		name  string
 		doc   any
 	}
-	words := parts(text)
+	words := splitWords(text)
 	var found []match
 	for module := range modules {
-		if score := matching(words, parts(module), nil); score > 0 {
+		if score := matchScore(words, splitWords(module), nil); score > 0 {
 			found = append(found, match{score, module, moduleMatch{"module", module, score}})
 		}
 	}
 	for t := range known {
-		if score := matching(words, parts(t.name), parts(t.module)); score > 0 {
+		if score := matchScore(words, splitWords(t.name), splitWords(t.module)); score > 0 {
 			found = append(found, match{score, t.module + "/" + t.name, targetMatch{string(t.kind), t.module, t.name, newestRun(v, workspace, t), score}})
 		}
 	}
@@ -90,21 +90,21 @@ func newMatches(v *state.View, workspace, text string) []any {
 	return matches
 }
 
-// newestRun names the root of a workflow's newest run that is in memory, nil for none.
+// newestRun returns the root step of a workflow's newest run in memory, or nil if there is none.
 func newestRun(v *state.View, workspace string, t target) *runRef {
 	if t.kind != state.TypeWorkflow {
 		return nil
 	}
 	for run := range v.RunsByTarget(workspace, t.module, t.name, 0, "") {
-		if root := (seenRun{run, workspace}).latest(v, 1); root != nil {
+		if root := (visibleRun{run, workspace}).latest(v, 1); root != nil {
 			return &runRef{run.ID, root.ID().StepID().String(), 1, root.Attempt}
 		}
 	}
 	return nil
 }
 
-// parts are the words of a name or a text, in lower case: `send_mailTo` has three.
-func parts(name string) (out []string) {
+// splitWords splits a name or query into lowercase words: `send_mailTo` has three.
+func splitWords(name string) (out []string) {
 	var word []rune
 	end := func() {
 		if len(word) > 0 {
@@ -127,12 +127,13 @@ func parts(name string) (out []string) {
 	return out
 }
 
-// matching tells how well words are the beginnings of a name's parts, 0 when one of them is of none: up to 1 for each in the name
-// itself, up to a half in what stands before it, on average.
-func matching(words, name, before []string) (score float64) {
+// matchScore scores how well words match as prefixes of the parts of a name. Each word scores up to
+// 1 for a match in the name itself, and up to a half for a match in its qualifier. The result is
+// the average, or 0 if any word has no match.
+func matchScore(words, name, qualifier []string) (score float64) {
 	for _, word := range words {
 		best := 0.0
-		for i, part := range append(slices.Clone(name), before...) {
+		for i, part := range append(slices.Clone(name), qualifier...) {
 			if !strings.HasPrefix(part, word) {
 				continue
 			}

@@ -12,20 +12,22 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Secrets encrypts texts for the state.
+// Secrets encrypts strings for storage in the state.
 type Secrets interface {
-	// Seal encrypts a secret of a workspace, and Open gives it back.
+	// Seal encrypts a secret of a workspace, and Open decrypts it.
 	Seal(workspace, name, value string) []byte
 	Open(workspace, name string, sealed []byte) (string, error)
-	// Opens tells whether a sealed text can be read in this mesh.
-	Opens(sealed []byte) bool
+	// CanOpen reports whether this mesh can decrypt a sealed value.
+	CanOpen(sealed []byte) bool
 }
 
 const (
-	// leastSecret is how many characters a secret has at least: shorter texts occur in ordinary output, which would be masked.
-	leastSecret = 8
-	// mostSecret is how many bytes: Linux takes environment variables of up to 128 KiB, and the state is in memory.
-	mostSecret = 32 << 10
+	// minSecretLength is the minimum length of a secret, in characters. Shorter strings occur in
+	// ordinary output, which would then be masked.
+	minSecretLength = 8
+	// maxSecretBytes is the maximum size of a secret: Linux limits an environment variable to 128
+	// KiB, and the state is held in memory.
+	maxSecretBytes = 32 << 10
 )
 
 func (s *Server) secrets(w http.ResponseWriter, r *http.Request) (map[string]apitype.Secret, error) {
@@ -34,7 +36,7 @@ func (s *Server) secrets(w http.ResponseWriter, r *http.Request) (map[string]api
 	if err != nil {
 		return nil, err
 	}
-	return newSecretsDoc(reading.View, id, s.Secrets.Opens), nil
+	return newSecretsDoc(reading.View, id, s.Secrets.CanOpen), nil
 }
 
 func newSecretsDoc(v *state.View, workspace string, opens func([]byte) bool) map[string]apitype.Secret {
@@ -84,13 +86,13 @@ func checkSecretName(b *fields.Object, name string) {
 	}
 }
 
-// secretProblem says why a text cannot be the value of a secret, "" if it can.
+// secretProblem returns the reason that value is not a valid secret, or "" if it is valid.
 func secretProblem(value string) string {
 	switch {
-	case utf8.RuneCountInString(value) < leastSecret:
-		return fmt.Sprintf("a secret has at least %d characters: a shorter text also occurs in ordinary output, which would be masked with it", leastSecret)
-	case len(value) > mostSecret:
-		return fmt.Sprintf("a secret has at most %d KiB, because it becomes an environment variable", mostSecret>>10)
+	case utf8.RuneCountInString(value) < minSecretLength:
+		return fmt.Sprintf("a secret has at least %d characters: a shorter text also occurs in ordinary output, which would be masked with it", minSecretLength)
+	case len(value) > maxSecretBytes:
+		return fmt.Sprintf("a secret has at most %d KiB, because it becomes an environment variable", maxSecretBytes>>10)
 	case strings.Contains(value, "\x00"):
 		return "a secret cannot have a NUL character, because it becomes an environment variable"
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSecretsAreNeverTold: what was set is listed with its place and time, and its value is in neither the state nor an answer.
+// TestSecretsAreNeverTold: what was set is listed with its place and time, and its value is in
+// neither the state nor an answer.
 func TestSecretsAreNeverTold(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
@@ -55,7 +56,7 @@ func TestSecretsThatCannotBe(t *testing.T) {
 	for name, c := range map[string]struct{ name, value, field, says string }{
 		"too short":       {"A", `"1234567"`, "value", "at least 8 characters"},
 		"missing":         {"A", `null`, "value", "at least 8 characters"},
-		"too long":        {"A", `"` + strings.Repeat("x", mostSecret+1) + `"`, "value", "at most 32 KiB"},
+		"too long":        {"A", `"` + strings.Repeat("x", maxSecretBytes+1) + `"`, "value", "at most 32 KiB"},
 		"with NUL":        {"A", `"12345678\u0000"`, "value", "NUL"},
 		"no text":         {"A", `12345678`, "value", ""},
 		"a name of words": {"A B", `"12345678"`, "name", "environment variable"},

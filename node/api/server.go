@@ -19,8 +19,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Config is what a Server needs of its node. All methods and functions may be called at once from many goroutines and return when ctx ends. Their
-// error is an *Error, one of ctx, or anything else, which is answered as internal.
+// Config holds the dependencies of a Server. All methods and functions must be safe for concurrent
+// use and return when ctx is done. They may return an *Error or a context error; any other error is
+// reported as internal.
 type Config struct {
 	State   State
 	Archive Archive
@@ -30,75 +31,84 @@ type Config struct {
 	Metrics Metrics
 	Blobs   Blobs
 	Secrets Secrets
-	// Project is the one of requests that name none.
+	// Project is the default project for requests that name none.
 	Project string
 	// HashSeed returns the PYTHONHASHSEED of the mesh. It may be nil.
 	HashSeed func() uint32
-	// StoreValue makes a value of a JSON text: a small one as it is, a large one as a blob that is stored on return.
+	// StoreValue converts JSON to a value. A small value is kept inline; a large one is stored as a
+	// blob before StoreValue returns.
 	StoreValue func(ctx context.Context, json []byte) (state.Value, error)
-	// ReadsStream says that a client wants an item of a stream, until the returned function is called. Only the leader can tell the task, so the
-	// error of the other nodes makes the server pass the request on to it.
-	ReadsStream func(stream string, item int64) (over func(), err error)
-	// Looks gives what knows the looks of triggers. That is the leader, so the error of the other nodes is that of ReadsStream.
-	Looks func() (Looks, error)
-	// AttachWorker serves the connection of an agent-only process until it or ctx ends.
+	// ReadsStream registers a client's demand for an item of a stream until the returned function
+	// is called. Only the leader can notify the task, so other nodes return an error that makes the
+	// server forward the request to the leader.
+	ReadsStream func(stream string, item int64) (release func(), err error)
+	// Looks returns the trigger poller. Only the leader has one, so other nodes return the same
+	// error as for ReadsStream.
+	Looks func() (Poller, error)
+	// AttachWorker serves the connection of an agent-only process until the connection closes or
+	// ctx is done.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)
-	// Trace gives the stages of an execution that this node remembers.
+	// Trace returns the stages of an execution that this node has recorded.
 	Trace func(execution string) []apitype.TraceEvent
-	// Backup writes a backup; an error before the first byte is a refusal.
+	// Backup writes a backup. An error returned before the first byte is sent to the client as a
+	// refusal.
 	Backup func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error
-	// ReplaceSecret gives the mesh another secret, and returns its new first token if there was one.
+	// ReplaceSecret replaces the mesh secret. If the mesh had an initial token, it returns the new
+	// one.
 	ReplaceSecret func(ctx context.Context) (string, error)
 
 	Logger hclog.Logger
-	// Version of the program, shown to clients.
+	// Version is the program version reported to clients.
 	Version string
-	// AllowedHosts are names and addresses (without port) that this node may be called, beside loopback, *.localhost and
-	// the address that a connection arrived at.
+	// AllowedHosts lists the host names and addresses (without port) that this node accepts, in
+	// addition to loopback, *.localhost and the local address of the connection.
 	AllowedHosts []string
-	// AllowedOrigins are patterns (ValidOrigin) of origins whose web pages may read and change things here, beside the page
-	// that this node serves itself.
+	// AllowedOrigins lists patterns (see ValidOrigin) of the origins whose pages have read and
+	// write access, in addition to the node's own web UI.
 	AllowedOrigins []string
-	// NeedsToken refuses requests without a token, but for a few that are open to all.
+	// NeedsToken makes the server refuse requests without a token, except on a few public routes.
 	NeedsToken bool
-	// Meshes are what clients recognise the mesh by. The first one is the present one, which is a part of each new token, and the others are
-	// those of earlier secrets. May be nil where no tokens are made.
+	// Meshes returns the fingerprints by which clients identify the mesh. The first is the current
+	// one, which is part of every new token; the others belong to earlier secrets. It may be nil if
+	// no tokens are created.
 	Meshes func() []trust.Fingerprint
-	// Signed tells whether a token was made with the data directory of a node. May be nil.
+	// Signed reports whether a token was created using the data directory of a node. It may be nil.
 	Signed func(trust.Token) bool
-	// Authority is the certificate (PEM) by which clients that know the mesh by a fingerprint recognise its nodes.
+	// Authority returns the CA certificate (PEM) with which clients that identify the mesh by a
+	// fingerprint verify its nodes.
 	Authority func(trust.Fingerprint) []byte
-	// SuperTokenHash is the SHA-256, in hex, of the token that may do what permSuper says; empty: no token may.
+	// SuperTokenHash is the hex-encoded SHA-256 of the token that grants permSuper. If it is empty,
+	// no token does.
 	SuperTokenHash string
-	// Profile opens /debug/pprof.
+	// Profile enables /debug/pprof.
 	Profile bool
-	// Audit keeps who did what. May be nil.
+	// Audit records who did what. It may be nil.
 	Audit *audit.Log
-	// Prometheus answers GET /metrics without a run or an execution. May be nil.
+	// Prometheus serves GET /metrics requests that name no run or execution. It may be nil.
 	Prometheus http.Handler
-	// Page answers what is no route: the web page. May be nil.
+	// Page serves the web UI on all paths that are not API routes. It may be nil.
 	Page http.Handler
 }
 
-// Server answers HTTP requests. It is stateless: it asks its node for whatever it has to know.
+// Server serves the HTTP API. It is stateless and gets all data from its node.
 type Server struct {
 	Config
 	hosts   map[string]bool
 	handler http.Handler
 
-	// stop ends long polls and streams; open counts them.
+	// stop is cancelled to end long polls and streams; open counts them.
 	stop context.Context
 	end  context.CancelFunc
-	mu   sync.Mutex // guards adding to open against Stop
+	mu   sync.Mutex // serializes open.Add with Stop
 	open sync.WaitGroup
 
 	streams   streams
 	providers *openid.Providers
-	// unprovenBytes is bounded by maxUnproven.
-	unprovenBytes atomic.Int64
+	// unverifiedBytes is bounded by maxUnverifiedBytes.
+	unverifiedBytes atomic.Int64
 }
 
-// New makes a server.
+// New returns a new Server.
 func New(c Config) *Server {
 	if c.Meshes == nil {
 		c.Meshes = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
@@ -108,20 +118,21 @@ func New(c Config) *Server {
 		name := hostName(h)
 		ip, err := netip.ParseAddr(name)
 		if name == "" || err == nil && ip.IsUnspecified() {
-			continue // "any address" is no name
+			continue // a wildcard address is not a host name
 		}
 		s.hosts[name] = true
 	}
 	s.stop, s.end = context.WithCancel(context.Background())
 	s.providers = openid.New(s.stop)
-	s.handler = s.noted(s.guarded(s.mux()))
+	s.handler = s.withAudit(s.withGuards(s.mux()))
 	return s
 }
 
-// Handler answers requests.
+// Handler returns the server's HTTP handler.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// HTTPServer gives a server with the limits that a port open to others needs. Shut it down after Stop.
+// HTTPServer returns an http.Server with limits suitable for an exposed port. Shut it down after
+// calling Stop.
 func (s *Server) HTTPServer() *http.Server {
 	return &http.Server{
 		Handler:           s.handler,
@@ -132,7 +143,8 @@ func (s *Server) HTTPServer() *http.Server {
 	}
 }
 
-// Stop ends long polls and streams and waits for them. Ordinary requests are still answered.
+// Stop ends long polls and streams and waits for them to return. Ordinary requests are still
+// served.
 func (s *Server) Stop() {
 	s.mu.Lock()
 	s.end()
@@ -140,9 +152,10 @@ func (s *Server) Stop() {
 	s.open.Wait()
 }
 
-// lasting gives the context of a request that may take long: it ends with the request, with Stop, or when the token of the request gives
-// no access any more. done has to be called.
-func (s *Server) lasting(r *http.Request) (ctx context.Context, done func(), err error) {
+// beginLongRequest returns the context for a long-lived request. The context is cancelled when the
+// request ends, Stop is called, or the request's token stops granting access. The caller must call
+// done.
+func (s *Server) beginLongRequest(r *http.Request) (ctx context.Context, done func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stop.Err() != nil {
@@ -154,9 +167,9 @@ func (s *Server) lasting(r *http.Request) (ctx context.Context, done func(), err
 	switch by := PrincipalOf(ctx); {
 	case by.Signed:
 		text := s.bearer(r)
-		s.open.Go(func() { s.whileSigned(ctx, text, cancel) })
+		s.open.Go(func() { s.watchSignedToken(ctx, text, cancel) })
 	case by.Token != "" || by.Issuer != "":
-		s.open.Go(func() { s.whileValid(ctx, by, cancel) })
+		s.open.Go(func() { s.watchToken(ctx, by, cancel) })
 	}
 	return ctx, func() { unhook(); cancel(); s.open.Done() }, nil
 }

@@ -17,7 +17,7 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]ap
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	alive := map[string]bool{}
 	for _, n := range s.Nodes.List(ctx).Nodes {
@@ -26,10 +26,10 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]ap
 	return newSessionsDoc(reading.View, workspace, alive), nil
 }
 
-// newSessionsDoc lists the sessions that are not lost. One is connected as far as its node is
-// alive; a worker's counts as connected until it was not heard of for ten seconds.
+// newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
+// A worker's session counts as connected until it has been silent for ten seconds.
 func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
-	doc, stock, byID := map[string]apitype.Session{}, scheduler.NewStock(v), scheduler.NodesByID(v)
+	doc, stock, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.NodesByID(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue
@@ -50,7 +50,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 		}
 		for module, names := range entry.Targets {
 			slices.Sort(names)
-			entry.Targets[module] = slices.Compact(names) // several versions have the same
+			entry.Targets[module] = slices.Compact(names) // several versions may share a target
 		}
 		if s.State == state.SessionDraining {
 			draining := "draining"
@@ -61,8 +61,8 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 	return doc
 }
 
-// ResourcesOf gives those of a session by name.
-func ResourcesOf(s *state.Session, stock scheduler.Stock) map[string]apitype.ResourceUse {
+// ResourcesOf returns the resources of a session by name.
+func ResourcesOf(s *state.Session, stock scheduler.Allocations) map[string]apitype.ResourceUse {
 	all := map[string]apitype.ResourceUse{}
 	for name, n := range s.Resources {
 		if n > 0 {

@@ -15,19 +15,23 @@ import (
 )
 
 const (
-	// eventTime is how long a client may take to accept one event; a slower one is cut and has to come back.
-	eventTime = 10 * time.Second
-	// aliveEvery is how often a silent stream says that it lives.
-	aliveEvery = 15 * time.Second
-	// eventPause is the least time between two events of one stream, so that changes gather.
-	eventPause = 50 * time.Millisecond
-	// eventBytes and eventSteps are about how much of a log or of a run one event has: the next one is made when the client has taken
-	// it, so that one that does not read costs little.
+	// eventWriteTimeout is how long a client may take to accept one event. A slower client is
+	// disconnected and must reconnect.
+	eventWriteTimeout = 10 * time.Second
+	// keepAliveInterval is how often an idle stream sends a keep-alive.
+	keepAliveInterval = 15 * time.Second
+	// minEventInterval is the minimum time between two events of a stream, so that changes are
+	// batched.
+	minEventInterval = 50 * time.Millisecond
+	// eventBytes and eventSteps are the approximate size of one event of a log and of a run. The
+	// next event is built only after the client has accepted the previous one, so a client that
+	// does not read costs little.
 	eventBytes = 256 << 10
 	eventSteps = 200
-	// maxStreams bounds the streams that are open at once, clientStreams those of one address.
-	maxStreams    = 1000
-	clientStreams = 250
+	// maxStreams limits the number of open streams, and maxClientStreams the number per client
+	// address.
+	maxStreams       = 1000
+	maxClientStreams = 250
 )
 
 // streams counts the open streams.
@@ -37,8 +41,8 @@ type streams struct {
 	total    int
 }
 
-// enter counts a stream of a client until leave is called.
-func (s *streams) enter(client string) (leave func(), err error) {
+// acquire counts a stream against the limits until release is called.
+func (s *streams) acquire(client string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refused := func(n int, whose string) error {
@@ -46,8 +50,8 @@ func (s *streams) enter(client string) (leave func(), err error) {
 			Hint: "close some of them, or ask another node"}
 	}
 	switch {
-	case s.byClient[client] >= clientStreams:
-		return nil, refused(clientStreams, " of "+client)
+	case s.byClient[client] >= maxClientStreams:
+		return nil, refused(maxClientStreams, " of "+client)
 	case s.total >= maxStreams:
 		return nil, refused(maxStreams, "")
 	}
@@ -66,76 +70,78 @@ func (s *streams) enter(client string) (leave func(), err error) {
 	}, nil
 }
 
-// stream is lasting for a stream of events, of which there is a limited number.
-func (s *Server) stream(r *http.Request) (ctx context.Context, done func(), err error) {
+// beginStream is like beginLongRequest, and also enforces the limits on open event streams.
+func (s *Server) beginStream(r *http.Request) (ctx context.Context, done func(), err error) {
 	client, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		client = r.RemoteAddr
 	}
-	leave, err := s.streams.enter(client)
+	release, err := s.streams.acquire(client)
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, end, err := s.lasting(r)
+	ctx, end, err := s.beginLongRequest(r)
 	if err != nil {
-		leave()
+		release()
 		return nil, nil, err
 	}
-	return ctx, func() { end(); leave() }, nil
+	return ctx, func() { end(); release() }, nil
 }
 
 func wantsStream(r *http.Request) bool {
 	return strings.Contains(r.Header.Get("Accept"), "text/event-stream")
 }
 
-// events writes server-sent events. Nothing is buffered: a write waits for the client, at most eventTime.
-type events struct {
+// eventWriter writes server-sent events. Nothing is buffered: a write blocks on the client for at
+// most eventWriteTimeout.
+type eventWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
 }
 
-func newEvents(w http.ResponseWriter) *events {
+func newEventWriter(w http.ResponseWriter) *eventWriter {
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no")
 	w.WriteHeader(http.StatusOK)
-	return &events{w, http.NewResponseController(w)}
+	return &eventWriter{w, http.NewResponseController(w)}
 }
 
-// send writes one event; an error means that the client is gone or too slow.
-func (e *events) send(doc any) error { return e.sendWith("", doc) }
+// send writes one event. An error means that the client has disconnected or is too slow.
+func (e *eventWriter) send(doc any) error { return e.sendWithCursor("", doc) }
 
-// sendWith is send with a cursor that asks for what comes behind the event. It has a field of its own, which browsers ignore: they would
-// return an id in a header, and a cursor may be too long for one.
-func (e *events) sendWith(cursor string, doc any) error {
+// sendWithCursor is like send, and includes a cursor for resuming after the event. The cursor has
+// its own field, which browsers ignore: they would send an id back in a header, and a cursor may be
+// too long for one.
+func (e *eventWriter) sendWithCursor(cursor string, doc any) error {
 	var b bytes.Buffer
 	if cursor != "" {
 		b.WriteString("cursor: " + cursor + "\n")
 	}
 	b.WriteString("data: ")
-	if err := writeDocument(&b, doc); err != nil { // one line: JSON escapes the others, the last one ends it
+	if err := writeDocument(&b, doc); err != nil { // one line: JSON escapes all newlines but the final one
 		return err
 	}
 	b.WriteByte('\n')
 	return e.write(b.Bytes())
 }
 
-// alive writes a comment.
-func (e *events) alive() error { return e.write([]byte(": alive\n\n")) }
+// keepAlive writes a comment.
+func (e *eventWriter) keepAlive() error { return e.write([]byte(": alive\n\n")) }
 
-func (e *events) write(text []byte) error {
-	_ = e.control.SetWriteDeadline(time.Now().Add(eventTime)) // not every writer of a test can
+func (e *eventWriter) write(text []byte) error {
+	_ = e.control.SetWriteDeadline(time.Now().Add(eventWriteTimeout)) // some test writers do not support deadlines
 	if _, err := e.w.Write(text); err != nil {
 		return err
 	}
 	return e.control.Flush()
 }
 
-// pause waits after an event that took some time to make: ten times as long, so that streams of large documents cannot
-// take more than a tenth of a processor each.
-func pause(ctx context.Context, least, took time.Duration) {
-	t := time.NewTimer(min(max(least, 10*took), aliveEvery))
+// throttle sleeps ten times as long as the last event took to build, so that a stream of large
+// documents uses at most a tenth of a CPU.
+func throttle(ctx context.Context, minDelay, took time.Duration) {
+	t := time.NewTimer(min(max(minDelay, 10*took), keepAliveInterval))
 	defer t.Stop()
 	select {
 	case <-t.C:

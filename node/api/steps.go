@@ -17,22 +17,24 @@ import (
 )
 
 const (
-	// shortSteps is how many steps in short form one event has, shortPause the least time between two events.
-	shortSteps = 2000
-	shortPause = 100 * time.Millisecond
-	// maxLine is how much of an error's message, and of its line of code, the short form has.
+	// shortEventSteps is the maximum number of short-form steps in one event. shortEventInterval is
+	// the minimum time between two events.
+	shortEventSteps    = 2000
+	shortEventInterval = 100 * time.Millisecond
+	// maxLine is the maximum length of an error's message, and of its line of code, in the short
+	// form.
 	maxLine = 300
-	// maxUses bounds the steps that the short form says another one uses.
+	// maxUses is the maximum number of used steps that the short form lists for a step.
 	maxUses = 100
 )
 
-// stepsDoc has steps of a run in short form. It is also an event of the stream, which has the run at first and then the steps that are new
-// or changed.
+// stepsDoc holds the steps of a run in short form. It is also the event type of the stream, which
+// sends the run first and then new or changed steps.
 type stepsDoc struct {
-	Index uint64               `json:"index"` // of the state that was read
+	Index uint64               `json:"index"` // log index of the state that was read
 	Run   *runFacts            `json:"run,omitempty"`
 	Steps map[string]shortStep `json:"steps"`          // by number; step 1 is the workflow itself
-	More  bool                 `json:"more,omitempty"` // steps as of Index follow at once
+	More  bool                 `json:"more,omitempty"` // more steps as of Index follow immediately
 }
 
 type runFacts struct {
@@ -40,69 +42,72 @@ type runFacts struct {
 	CreatedBy *apitype.Actor      `json:"createdBy"`
 	Schedule  string              `json:"schedule,omitempty"`
 	Labels    map[string]string   `json:"labels,omitempty"`
-	Parent    *apitype.ExecRef    `json:"parent"`   // the execution that called the workflow, null for a run that was submitted
-	Requires  map[string][]string `json:"requires"` // tags that nodes have to provide, for all steps
-	// Resumes says that step 1, if it is run again, takes the results of the steps that have succeeded: the run is durable, or memoised.
+	Parent    *apitype.ExecRef    `json:"parent"`   // the calling execution; null for a submitted run
+	Requires  map[string][]string `json:"requires"` // tags that nodes must provide, for all steps
+	// Resumes reports whether a rerun of step 1 reuses the results of successful steps, that is,
+	// whether the run is durable or memoized.
 	Resumes bool `json:"resumes"`
-	// Priority is from 0 to 9; left out if it is 5, the normal one.
+	// Priority ranges from 0 to 9. It is omitted for the default, 5.
 	Priority *int `json:"priority,omitempty"`
 }
 
 type shortStep struct {
 	Module string `json:"module"`
 	Target string `json:"target"`
-	// Arguments are those of the call, in short: `30, "eu"`. A batch has none.
+	// Arguments is a preview of the call's arguments, such as `30, "eu"`. A batch has none.
 	Arguments string             `json:"arguments,omitempty"`
 	Parent    int                `json:"parent,omitempty"`   // the number of the step that called it
-	RerunAt   int64              `json:"rerunAt,omitempty"`  // of step 1: when a person has last run the workflow again, ms
-	RerunBy   string             `json:"rerunBy,omitempty"`  // who that was
-	WaitedMs  int64              `json:"waitedMs,omitempty"` // of step 1: for how long nothing of the run was done, as in the list of runs
-	Items     int                `json:"items,omitempty"`    // how many calls it makes, one after the other, if it is a batch of task.map()
-	Item      *apitype.BatchItem `json:"item,omitempty"`     // set if it stands for an item that was in a batch before
-	Replaces  int                `json:"replaces,omitempty"` // the number of a failed step for the same call, which a rerun has made again
+	RerunAt   int64              `json:"rerunAt,omitempty"`  // step 1 only: when a user last reran the workflow, ms
+	RerunBy   string             `json:"rerunBy,omitempty"`  // who reran it
+	WaitedMs  int64              `json:"waitedMs,omitempty"` // step 1 only: how long the run was idle, as in the list of runs
+	Items     int                `json:"items,omitempty"`    // number of sequential calls, for a batch of task.map()
+	Item      *apitype.BatchItem `json:"item,omitempty"`     // set if the step represents an item from an earlier batch
+	Replaces  int                `json:"replaces,omitempty"` // the number of a failed step whose call a rerun repeated
 	Uses      []int              `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
-	Attempts  []shortAttempt     `json:"attempts"`           // the latest one last
-	// Streams that it writes, by id: open, paused, or why they have ended.
+	Attempts  []shortAttempt     `json:"attempts"`           // latest last
+	// Streams maps the id of each stream that the step writes to its state: open, paused, or the
+	// reason it ended.
 	Streams map[string]string `json:"streams,omitempty"`
 }
 
 type shortAttempt struct {
 	Number int `json:"number"`
-	// Status is queued, running, completed, failed, cancelled or abandoned; or suspended or recurred, if another attempt continues the work.
+	// Status is queued, running, completed, failed, cancelled or abandoned; or suspended or
+	// recurred, if another attempt continues the work.
 	Status      string      `json:"status"`
-	Node        string      `json:"node,omitempty"` // the name of the node that it was given to
+	Node        string      `json:"node,omitempty"` // name of the assigned node
 	CreatedAt   int64       `json:"createdAt"`
-	AssignedAt  int64       `json:"assignedAt,omitempty"` // when a node got it
+	AssignedAt  int64       `json:"assignedAt,omitempty"` // when it was assigned to a node
 	CompletedAt int64       `json:"completedAt,omitempty"`
-	StartsAt    int64       `json:"startsAt,omitempty"`    // when its time comes, if it waits for that
-	SilentSince *int64      `json:"silentSince,omitempty"` // since when its node is out of contact
+	StartsAt    int64       `json:"startsAt,omitempty"`    // scheduled start, if it is waiting for that
+	SilentSince *int64      `json:"silentSince,omitempty"` // when contact with its node was lost
 	Error       *shortError `json:"error,omitempty"`
-	Reason      string      `json:"reason,omitempty"`      // why no node can take it, or why it has no result
-	Questions   []string    `json:"questions,omitempty"`   // ids of the open inputs that it has asked for
-	By          string      `json:"by,omitempty"`          // who had the step run again
-	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that have failed for good
-	// Repair is what that person has changed.
+	Reason      string      `json:"reason,omitempty"`      // why no node can run it, or why it has no result
+	Questions   []string    `json:"questions,omitempty"`   // ids of the open inputs that it requested
+	By          string      `json:"by,omitempty"`          // who reran the step
+	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that failed permanently
+	// Repair describes the changes made by the user who reran the step.
 	Repair *apitype.Repair `json:"repair,omitempty"`
-	// Warnings say where a durable run may have repeated or dropped a call.
+	// Warnings report where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings,omitempty"`
-	// Answered are its questions that people have answered or dismissed.
+	// Answered lists the attempt's questions that have been answered or dismissed.
 	Answered []answeredInput `json:"answered,omitempty"`
 
-	Assets map[string]apitype.AssetSummary `json:"assets,omitempty"` // the files that it has kept, by the id of the asset
+	Assets map[string]apitype.AssetSummary `json:"assets,omitempty"` // the files that it stored, by asset id
 }
 
 type shortError struct {
 	Type    string         `json:"type"`
-	Message string         `json:"message"`         // its beginning
+	Message string         `json:"message"`         // truncated
 	Frame   *apitype.Frame `json:"frame,omitempty"` // where it was raised: the last line of the user's own code, if there is one
 }
 
-// steps answers with the steps of a run in short form, or streams them.
+// steps serves or streams the steps of a run in short form.
 func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 	if wantsStream(r) {
-		return s.streamRun(w, r, runForm{send: s.sendShort, childless: true, every: shortPause})
+		return s.streamRun(w, r, runStreamFormat{send: s.sendShort, childless: true, minInterval: shortEventInterval})
 	}
-	v, run, err := s.seenRun(w, r)
+	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
 		return err
 	}
@@ -117,9 +122,9 @@ func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// step answers with all that is known of one step.
+// step serves the full document of one step.
 func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) {
-	v, run, err := s.seenRun(w, r)
+	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
 		return nil, err
 	}
@@ -133,40 +138,40 @@ func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) 
 	if len(doc.Executions) == 0 {
 		return nil, notFound("step", r.PathValue("step"))
 	}
-	define(s.Metrics.Definitions(r.Context(), run.ID), map[string]*stepDoc{id.String(): doc})
+	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), map[string]*stepDoc{id.String(): doc})
 	return doc, nil
 }
 
-// seenRun reads the run of a request's path, also an archived one.
-func (s *Server) seenRun(w http.ResponseWriter, r *http.Request) (*state.View, seenRun, error) {
+// readVisibleRun reads the run named in the request path, even if it is archived.
+func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.View, visibleRun, error) {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
 	reading, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
-		return nil, seenRun{}, err
+		return nil, visibleRun{}, err
 	}
 	v, err := s.Archive.Beside(r.Context(), reading.View, id)
 	if err != nil {
-		return nil, seenRun{}, err
+		return nil, visibleRun{}, err
 	}
-	run, ok := seeRun(v, workspace, id)
+	run, ok := findVisibleRun(v, workspace, id)
 	if !ok {
-		return nil, seenRun{}, noRun(v, workspace, id)
+		return nil, visibleRun{}, runNotFound(v, workspace, id)
 	}
 	return v, run, nil
 }
 
-// sendShort sends steps in short form, some at a time.
-func (s *Server) sendShort(_ context.Context, out *events, v *state.View, run seenRun, steps []*state.Step, begins bool) error {
+// sendShort sends steps in short form, in batches.
+func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, run visibleRun, steps []*state.Step, first bool) error {
 	reasons := newReasons(v)
 	for {
-		some := steps[:min(len(steps), shortSteps)]
+		some := steps[:min(len(steps), shortEventSteps)]
 		steps = steps[len(some):]
 		event := stepsDoc{Index: v.Index(), Steps: make(map[string]shortStep, len(some)), More: len(steps) > 0}
 		for _, step := range some {
 			event.Steps[strconv.Itoa(step.Number)] = newShortStep(v, run, step, reasons)
 		}
-		if begins {
-			event.Run, begins = newRunFacts(v, run), false
+		if first {
+			event.Run, first = newRunFacts(v, run), false
 		}
 		if err := out.send(event); err != nil || len(steps) == 0 {
 			return err
@@ -174,12 +179,12 @@ func (s *Server) sendShort(_ context.Context, out *events, v *state.View, run se
 	}
 }
 
-func newRunFacts(v *state.View, run seenRun) *runFacts {
+func newRunFacts(v *state.View, run visibleRun) *runFacts {
 	doc := emptyRunDoc(v, run.Run)
 	return &runFacts{doc.CreatedAt, doc.CreatedBy, doc.Schedule, doc.Labels, doc.Parent, doc.Requires, run.Durable || run.Memo, priorityOf(run.Run)}
 }
 
-// priorityOf is nil for the normal one.
+// priorityOf returns the priority of a run, or nil if it is the default.
 func priorityOf(run *state.Run) *int {
 	if run.Priority == 0 {
 		return nil
@@ -188,7 +193,7 @@ func priorityOf(run *state.Run) *int {
 	return &n
 }
 
-// usesOf are the steps of its run whose results or streams a step was given.
+// usesOf returns the steps of the same run whose results or streams were passed to s.
 func usesOf(s *state.Step) (uses []int) {
 	add := func(id state.StepID) {
 		if id.Run == s.Run && len(uses) < maxUses && !slices.Contains(uses, id.Number) {
@@ -201,7 +206,7 @@ func usesOf(s *state.Step) (uses []int) {
 				add(id.StepID())
 			}
 		}
-		if !bytes.Contains(a.Data, []byte(`"stream"`)) { // which takes no time, unlike what follows
+		if !bytes.Contains(a.Data, []byte(`"stream"`)) { // much cheaper than the regexp below
 			continue
 		}
 		for _, found := range streamHandle.FindAllSubmatch(a.Data, maxUses) {
@@ -213,10 +218,11 @@ func usesOf(s *state.Step) (uses []int) {
 	return uses
 }
 
-// streamHandle is a stream in the data of a value. No text within the data looks like one, because its quotes are escaped.
+// streamHandle matches a stream in the data of a value. It cannot match inside a string, because
+// quotes are escaped there.
 var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 
-func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortStep {
+func newShortStep(v *state.View, run visibleRun, s *state.Step, why reasons) shortStep {
 	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: usesOf(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
 		doc.Parent, doc.Replaces = parent.Step, replacedBy(v, s, parent)
@@ -243,7 +249,7 @@ func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortS
 	return doc
 }
 
-// replacedBy returns the number of the latest earlier step that has failed for the same call, or 0.
+// replacedBy returns the number of the latest earlier step that failed for the same call, or 0.
 func replacedBy(v *state.View, s *state.Step, parent state.ExecutionID) int {
 	caller := v.Execution(parent)
 	if s.MemoKey == "" || parent.Attempt == 1 || caller == nil {
@@ -265,7 +271,7 @@ func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttemp
 	}
 	result := e.Result
 	if result != nil && result.Link != "" {
-		result = scheduler.Outcome(v, e.ID()) // nil while the execution goes on that it has the outcome of
+		result = scheduler.Outcome(v, e.ID()) // nil while the linked execution is still running
 	}
 	switch {
 	case e.Result == nil && e.Session == "":
@@ -282,7 +288,7 @@ func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttemp
 		doc.Error = newShortError(result.Error)
 	}
 	for in := range v.InputsOf(e.ID()) {
-		if !ended(in) && scheduler.Awaited(v, in.ID()) {
+		if !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
 			doc.Questions = append(doc.Questions, in.ID().String())
 		}
 	}
@@ -293,19 +299,19 @@ func newShortError(e *state.Error) *shortError {
 	if e == nil {
 		return nil
 	}
-	doc := &shortError{Type: e.Type, Message: cut(e.Message)}
+	doc := &shortError{Type: e.Type, Message: truncateLine(e.Message)}
 	frames := make([]apitype.Frame, len(e.Frames))
 	for i, f := range e.Frames {
 		frames[i] = apitype.Frame{File: f.File, Line: f.Line, Name: apitype.OrNil(f.Name), Code: apitype.OrNil(f.Code)}
 	}
 	if doc.Frame = apitype.Raised(frames); doc.Frame != nil && doc.Frame.Code != nil {
-		*doc.Frame.Code = cut(*doc.Frame.Code)
+		*doc.Frame.Code = truncateLine(*doc.Frame.Code)
 	}
 	return doc
 }
 
-// cut shortens a text to maxLine characters.
-func cut(text string) string {
+// truncateLine shortens a string to maxLine characters.
+func truncateLine(text string) string {
 	n := 0
 	for i := range text {
 		if n++; n > maxLine {

@@ -26,7 +26,8 @@ func TestStepsInShort(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", strings.Replace(path, run, "Rnone", 1), ""), 404, "not_found", nil)
 }
 
-// TestStepsInShortSendWhatChanged: a step that has only called others is not sent again, as a run of n steps would have sent n² otherwise.
+// TestStepsInShortSendWhatChanged: a step that has only called others is not sent again, as a run
+// of n steps would have sent n² otherwise.
 func TestStepsInShortSendWhatChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -62,7 +63,8 @@ func TestStepsInShortSendWhatChanged(t *testing.T) {
 	})
 }
 
-// TestStepsInShortSayWhatTheyUse: the steps whose results a step was given, its files, and a priority that is not the normal one.
+// TestStepsInShortSayWhatTheyUse: the steps whose results a step was given, its files, and a
+// priority that is not the normal one.
 func TestStepsInShortSayWhatTheyUse(t *testing.T) {
 	t.Parallel()
 	m, s, w := watched(t)

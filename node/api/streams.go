@@ -24,19 +24,20 @@ func streamState(s *state.Stream) string {
 	return "open"
 }
 
-// streamDoc shows a stream with some of its items.
+// streamDoc describes a stream and some of its items.
 type streamDoc struct {
 	apitype.StreamFacts
 	Writer apitype.ExecRef  `json:"writer"` // the execution that writes it, or wrote it last
-	Error  *apitype.Failure `json:"error"`  // what the task has raised
-	First  int64            `json:"first"`  // the number of the first of items
+	Error  *apitype.Failure `json:"error"`  // the error that the task raised
+	First  int64            `json:"first"`  // index of the first element of items
 	Items  []*valueDoc      `json:"items"`
 }
 
-// shownItems is how many items the document of a stream has.
-const shownItems = 100
+// maxShownItems is the maximum number of items in a stream document.
+const maxShownItems = 100
 
-// showStream answers with the newest items of a stream. It is for people who watch: the task does not go on for them.
+// showStream serves the newest items of a stream. It is for observers, who do not count as readers
+// and so do not unblock the task.
 func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*streamDoc, error) {
 	workspace, name := r.PathValue("workspace"), r.PathValue("stream")
 	id, _ := state.ParseStreamID(name)
@@ -48,7 +49,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 	if err != nil {
 		return nil, err
 	}
-	run, ok := seeRun(v, workspace, id.Run)
+	run, ok := findVisibleRun(v, workspace, id.Run)
 	stream := v.Stream(id)
 	if !ok || stream == nil || !run.showsStream(stream) {
 		return nil, notFound("stream", name)
@@ -59,7 +60,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 		doc.Error = &e
 	}
 	end := min(params.Before, doc.Length)
-	doc.First = max(end-shownItems, 0)
+	doc.First = max(end-maxShownItems, 0)
 	for next := doc.First; next < end; {
 		items, err := s.Archive.Items(r.Context(), v, id, next)
 		if err == nil && len(items) == 0 {
@@ -76,7 +77,8 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 	return &doc, nil
 }
 
-// checkpointsOf are the checkpoints that the next attempt of an execution's step would find, without those of the Python package itself.
+// checkpointsOf returns the checkpoints visible to the next attempt of an execution's step, except
+// those internal to the Python package.
 func checkpointsOf(v *state.View, e *state.Execution) map[string]*valueDoc {
 	docs := map[string]*valueDoc{}
 	for _, c := range scheduler.Checkpoints(v, e) {

@@ -15,7 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What people see of a stream: how it stands, and a part of its items. They do not count as readers.
+// What people see of a stream: how it stands, and a part of its items. They do not count as
+// readers.
 func TestShowStream(t *testing.T) {
 	t.Parallel()
 	m, s, w := watched(t)
@@ -69,7 +70,8 @@ func TestShowStream(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/streams/"+a.RunID+":1_7", ""), 404, "not_found", nil)
 }
 
-// The steps of a run say which streams they write and which checkpoints they keep, as soon as that changes.
+// The steps of a run say which streams they write and which checkpoints they keep, as soon as that
+// changes.
 func TestStepsShowStreams(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,13 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// submission is the body of submit_workflow; arguments are in the form of executors. If named is there, even without an argument, the
-// workflow must be registered.
+// submission is the body of submit_workflow, with arguments in the executor format. If named is
+// non-nil, even if empty, the workflow must be registered.
 type submission struct {
 	scheduler.SubmitRun
 	given   []bind.Argument
 	named   map[string]bind.Argument
-	renewed bool // the workflow was just registered anew
+	renewed bool // the workflow was just re-registered
 	limited bool // see bind.ApplyLimits
 }
 
@@ -29,7 +29,7 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if sub.Workspace == "" {
 		if sub.Workspace, err = s.workspaceNamed(ctx, r, req.Workspace); err != nil {
@@ -39,11 +39,11 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err := s.checkWorkspace(ctx, r, sub.Workspace); err != nil {
 		return nil, err
 	}
-	older, err := s.useChanges(r.Context(), sub)
+	older, err := s.reloadChanges(r.Context(), sub)
 	if err != nil {
 		return nil, err
 	}
-	bound, done := context.WithTimeout(r.Context(), readTime) // an import may have taken all of the time before
+	bound, done := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
 	defer done()
 	arguments, err := s.bindSubmission(bound, sub)
 	if err != nil {
@@ -68,8 +68,9 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	return &apitype.SubmitWorkflowResponse{RunID: answer.RunID, StepID: answer.StepID, ExecutionID: answer.ExecutionID, WorkspaceID: sub.Workspace, Warning: older}, nil
 }
 
-// useChanges waits for code that was just saved, and says why older code runs, if it does.
-func (s *Server) useChanges(ctx context.Context, sub *submission) (older string, err error) {
+// reloadChanges waits for recently saved code to be imported. If older code will run instead, it
+// returns the reason.
+func (s *Server) reloadChanges(ctx context.Context, sub *submission) (older string, err error) {
 	reading, err := s.State.Read(ctx, true)
 	if err != nil {
 		return "", err
@@ -89,7 +90,7 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 		given: bind.ParseList(b, req.Arguments),
 		named: bind.ParseNamed(b, req.NamedArguments),
 	}
-	if sub.named == nil && slices.ContainsFunc(sub.given, bind.Argument.IsTyped) { // its parameter says what it means
+	if sub.named == nil && slices.ContainsFunc(sub.given, bind.Argument.IsTyped) { // its meaning depends on its parameter
 		sub.named = map[string]bind.Argument{}
 	}
 	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.Given(b.Names())
@@ -99,13 +100,13 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 	return sub, nil
 }
 
-// cancelExecution cancels an execution and what it called.
+// cancelExecution cancels an execution and everything that it called.
 func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request, req *apitype.CancelExecutionRequest) (*struct{}, error) {
 	workspace, execution := req.WorkspaceID, req.ExecutionID
 	if _, ok := state.ParseExecutionID(execution); !ok {
 		return nil, notFound("execution", execution)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return nil, err

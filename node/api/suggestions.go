@@ -24,11 +24,12 @@ func missingHint(m apitype.MissingWorkflow, module, target string) string {
 	return ""
 }
 
-// noWorkflow refuses a workflow that does not exist, or not yet: clients then try again.
+// noWorkflow returns the error for a workflow that does not exist. If it may not be registered yet,
+// the error makes clients retry.
 func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *apitype.Error {
 	missing := s.Modules.Missing(v, state.Class{Workspace: workspace, Module: module, Target: target, Type: state.TypeWorkflow})
 	if missing.Importing == "" {
-		missing.Importing = beginningWorker(v, workspace)
+		missing.Importing = startingWorker(v, workspace)
 	}
 	if missing.Importing != "" {
 		return &apitype.Error{Code: apitype.CodeImporting, Message: fmt.Sprintf("%s still imports the module %s", missing.Importing, module), Hint: "try again in a moment"}
@@ -53,32 +54,34 @@ func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *ap
 	return refusal
 }
 
-// beginningWorker names a worker that was opened a moment ago and is about to register its workflows, "" if there is none.
-func beginningWorker(v *state.View, workspace string) string {
+// startingWorker returns a description of a worker that has just connected and is about to register
+// its workflows, or "" if there is none.
+func startingWorker(v *state.View, workspace string) string {
 	for s := range v.SessionsByWorkspace(workspace) {
-		if strings.HasPrefix(s.Node, scheduler.WorkerPrefix) && s.State != state.SessionLost && len(s.Targets) == 0 && v.Time()-s.OpenedAt < registeringFor.Milliseconds() {
+		if strings.HasPrefix(s.Node, scheduler.WorkerPrefix) && s.State != state.SessionLost && len(s.Targets) == 0 && v.Time()-s.OpenedAt < registrationGracePeriod.Milliseconds() {
 			return "the worker " + s.NodeName
 		}
 	}
 	return ""
 }
 
-// registeringFor is how long a worker may take to register its workflows.
-const registeringFor = 10 * time.Second
+// registrationGracePeriod is how long a worker may take to register its workflows.
+const registrationGracePeriod = 10 * time.Second
 
-// similarWorkflow names the workflow that may have been meant, "" if there is none. It is sure if only a few letters differ, or if the package
-// was named instead of the module in it. Otherwise another module has a workflow of the same name.
+// similarWorkflow suggests the workflow that the user may have meant, or returns "". sure is true
+// if only a few letters differ, or if the user named the package instead of the module in it.
+// Otherwise the suggestion is a workflow of the same name in another module.
 func similarWorkflow(v *state.View, workspace, module, target string) (meant string, sure bool) {
-	best, most := 0, min(maxDifference, (len(module)+len(target))/3)
+	best, threshold := 0, min(maxEditDistance, (len(module)+len(target))/3)
 	for f := range v.Workflows(workspace) {
 		differs := suggest.Distance(module, f.Module) + suggest.Distance(target, f.Name)
-		moved := f.Name == target // or imported by the module that was named
+		moved := f.Name == target // or imported by the named module
 		inside := moved && strings.HasPrefix(f.Module, module+".")
-		near := inside || differs <= most
+		near := inside || differs <= threshold
 		if inside {
 			differs = 1
 		} else if moved {
-			differs = min(differs, maxDifference)
+			differs = min(differs, maxEditDistance)
 		}
 		if (moved || near) && (best == 0 || differs < best) {
 			best, meant, sure = differs, f.Module+"/"+f.Name, near
@@ -87,5 +90,5 @@ func similarWorkflow(v *state.View, workspace, module, target string) (meant str
 	return meant, sure
 }
 
-// maxDifference is in how many letters a name may differ from what was meant.
-const maxDifference = 3
+// maxEditDistance is the maximum edit distance between a name and a suggestion.
+const maxEditDistance = 3

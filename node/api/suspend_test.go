@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSuspension shows which attempt follows, in the queue what it waits for, and waits for its outcome.
+// TestSuspension shows which attempt follows, in the queue what it waits for, and waits for its
+// outcome.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

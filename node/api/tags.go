@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// requiredTags are those of a step. For same_node=True, they name the node of the caller with the tag that each node provides.
+// requiredTags returns a step's required tags for display. For same_node=True, they identify the
+// caller's node by the tag that every node provides.
 func requiredTags(v *state.View, required state.Tags) map[string][]string {
 	home := required[scheduler.SameNode]
 	if len(home) == 0 {

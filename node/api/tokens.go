@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// tokens lists those that give access, as far as the caller could create them.
+// tokens lists the valid tokens that the caller could have created.
 func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apitype.Token, error) {
 	reading, err := s.read(w, r)
 	if err != nil {
@@ -38,8 +38,8 @@ func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apit
 	return doc
 }
 
-// createToken answers with the text of a new token, which is shown only here. What is left out is as the caller has it; but the role
-// is then "submit".
+// createToken responds with a new token, which is revealed only here. Omitted fields default to the
+// caller's own, except the role, which defaults to "submit".
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateTokenRequest) (*apitype.CreateTokenResponse, error) {
 	by := PrincipalOf(r.Context())
 	q := &scheduler.CreateToken{Name: req.Name, Role: scheduler.RoleSubmit, Project: by.Project, Workspaces: slices.Clone(by.Workspaces)}
@@ -67,7 +67,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err != nil {
 		return nil, err
 	}
-	if err := s.settled(r.Context(), w); err != nil {
+	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
 	return &apitype.CreateTokenResponse{Token: token.Text(), TokenID: answer.TokenID, ExternalID: answer.TokenID}, nil
@@ -78,5 +78,5 @@ func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request, req *apityp
 	if _, err := s.decideFor(w, r, q); err != nil {
 		return err
 	}
-	return s.settled(r.Context(), w)
+	return s.waitApplied(r.Context(), w)
 }

@@ -14,27 +14,28 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Looks is the leader, as far as it has the agents look for triggers.
-type Looks interface {
-	// Watches tells how the latest looks went, by the name of the trigger.
-	Watches(workspace string) map[string]wire.Watch
-	LookSoon(workspace, name string)
-	// TryLook tells what a trigger would find now.
-	TryLook(ctx context.Context, t *state.Trigger) (wire.Watch, error)
+// Poller is the part of the leader that schedules trigger polls on agents.
+type Poller interface {
+	// Watches returns the status of the latest polls by trigger name.
+	Watches(workspace string) map[string]wire.PollStatus
+	PollSoon(workspace, name string)
+	// TestPoll returns what a poll of the trigger would find now.
+	TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatus, error)
 }
 
-// triggers lists the triggers of a workspace by name, or the one that the parameter name names. Only the leader knows their latest looks, so it answers
-// unless the client takes what this node has.
+// triggers lists the triggers of a workspace by name, or only the one selected by the name
+// parameter. Only the leader has their latest polls, so the request is forwarded to it unless the
+// client accepts a stale read.
 func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apitype.TriggersQuery) (map[string]apitype.Trigger, error) {
 	workspace := r.PathValue("workspace")
-	looks, elsewhere := s.Looks()
+	poller, notLeaderErr := s.Looks()
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	var watches map[string]wire.Watch
-	if looks != nil {
-		watches = looks.Watches(workspace)
+	var polls map[string]wire.PollStatus
+	if poller != nil {
+		polls = poller.Watches(workspace)
 	}
 	doc, only := map[string]apitype.Trigger{}, params.Name
 	v, predecessors := reading.View, map[string]string{}
@@ -46,7 +47,7 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 		if t.Removed || only != "" && only != t.Name() {
 			continue
 		}
-		one := newTriggerDoc(t, watches[t.Name()])
+		one := newTriggerDoc(t, polls[t.Name()])
 		one.Succeeds = predecessors[t.Name()]
 		one.ExpectedBy, one.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
 		for i := range one.Past {
@@ -54,14 +55,14 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 		}
 		doc[t.Name()] = one
 	}
-	if stale, _ := wantsStale(r); elsewhere != nil && len(doc) > 0 && !stale && !PassedOn(r) {
-		return nil, elsewhere
+	if stale, _ := wantsStale(r); notLeaderErr != nil && len(doc) > 0 && !stale && !HasForwardedHeader(r) {
+		return nil, notLeaderErr
 	}
 	return doc, nil
 }
 
-// addOutcome adds the status and error of a run. An archived one may need a file of its own, so it is
-// only read if archived is set.
+// addOutcome fills in the status and error of a run. An archived run may require reading a separate
+// file, so it is read only if archived is set.
 func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, p *apitype.TriggeredRun, waiting waiting, archived bool) {
 	if run := v.Run(p.RunID); run != nil {
 		status, root, last := waiting.status(v, run)
@@ -75,12 +76,12 @@ func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string
 	}
 }
 
-func newTriggerDoc(t *state.Trigger, w wire.Watch) apitype.Trigger {
-	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: watches(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
-		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.Trouble, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
+func newTriggerDoc(t *state.Trigger, w wire.PollStatus) apitype.Trigger {
+	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: describeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
+		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.LastError, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
 	follows := t.Source.Kind == state.SourceFinished
 	if w.At > 0 && !follows || w.Last.Error != "" || w.Last.Waits != "" {
-		doc.Looked = newLookDoc(w)
+		doc.Looked = newPollDoc(w)
 	}
 	if !t.Paused && !w.Looking && !follows {
 		doc.Next = timeOrNil(w.Next)
@@ -91,13 +92,13 @@ func newTriggerDoc(t *state.Trigger, w wire.Watch) apitype.Trigger {
 	return doc
 }
 
-func newLookDoc(w wire.Watch) *apitype.Look {
+func newPollDoc(w wire.PollStatus) *apitype.Look {
 	return &apitype.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: apitype.OrEmpty(w.Last.Found), Waits: w.Last.Waits,
 		Warning: w.Last.Warning, Notes: apitype.OrEmpty(w.Last.Notes), Output: apitype.OrEmpty(w.Last.Output)}
 }
 
-// watches says in a few words what a source is.
-func watches(s *state.Source) string {
+// describeSource returns a short description of a trigger's source.
+func describeSource(s *state.Source) string {
 	what := strings.Join(s.What, ", ")
 	if len(s.Exclude) > 0 {
 		what += " except " + strings.Join(s.Exclude, ", ")
@@ -133,8 +134,8 @@ func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apit
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// looking returns the trigger that a request wants polled, and the leader that polls it.
-func (s *Server) looking(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (Looks, *state.Trigger, error) {
+// readPollRequest returns the trigger that a request wants polled, and the leader that polls it.
+func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (Poller, *state.Trigger, error) {
 	workspace, name := req.WorkspaceID, req.Name
 	b.Ignore("requestId") // a poll may be repeated
 	if err := b.Err(); err != nil {
@@ -151,38 +152,38 @@ func (s *Server) looking(w http.ResponseWriter, r *http.Request, b *fields.Objec
 	case t.Source.Kind == state.SourceFinished:
 		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not look: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
 	}
-	looks, err := s.Looks()
-	return looks, t, err
+	poller, err := s.Looks()
+	return poller, t, err
 }
 
-// lookTrigger has a trigger look now, and does not wait for that.
-func (s *Server) lookTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) error {
-	looks, t, err := s.looking(w, r, b, req)
+// pollTrigger requests an immediate poll of a trigger and does not wait for it.
+func (s *Server) pollTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) error {
+	looks, t, err := s.readPollRequest(w, r, b, req)
 	if err != nil {
 		return err
 	}
 	if t.Paused {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
 	}
-	looks.LookSoon(t.Workspace, t.Name())
+	looks.PollSoon(t.Workspace, t.Name())
 	return nil
 }
 
-// testTrigger answers what a trigger would find now.
+// testTrigger responds with what a poll of the trigger would find now.
 func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (*apitype.Look, error) {
-	looks, t, err := s.looking(w, r, b, req)
+	looks, t, err := s.readPollRequest(w, r, b, req)
 	if err != nil {
 		return nil, err
 	}
-	ctx, done, err := s.lasting(r)
+	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	found, err := looks.TryLook(ctx, t)
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime)) // not every writer of a test can
+	found, err := looks.TestPoll(ctx, t)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
 	if err != nil {
 		return nil, err
 	}
-	return newLookDoc(found), nil
+	return newPollDoc(found), nil
 }

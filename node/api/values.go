@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// newActor names the holder of a token, or a user for whom an issuer vouches; nil for no token.
+// newActor describes the creator of something: the holder of a token, or a user authenticated by an
+// issuer. It returns nil if there was no token.
 func newActor(v *state.View, creator string) *apitype.Actor {
 	if creator == "" {
 		return nil
@@ -27,10 +28,10 @@ func newActor(v *state.View, creator string) *apitype.Actor {
 // valueDoc is a value: raw with Data, or blob with Key and Size.
 type valueDoc struct {
 	Type       string          `json:"type"`           // raw or blob
-	Data       json.RawMessage `json:"data,omitempty"` // as Python packages it: an object is {"type":"dict","items":[key, value, ...]}
-	Key        string          `json:"key,omitempty"`  // of the blob that holds what is too long for here
-	Size       int64           `json:"size,omitempty"` // of that blob, bytes
-	References []any           `json:"references"`     // what the data names by {"type":"ref","index":...}
+	Data       json.RawMessage `json:"data,omitempty"` // as Python encodes it: an object is {"type":"dict","items":[key, value, ...]}
+	Key        string          `json:"key,omitempty"`  // key of the blob that holds data too large to inline
+	Size       int64           `json:"size,omitempty"` // size of that blob in bytes
+	References []any           `json:"references"`     // what the data refers to with {"type":"ref","index":...}
 }
 
 type executionReference struct {
@@ -38,7 +39,7 @@ type executionReference struct {
 	apitype.ExecRef
 }
 
-// fragmentReference is bytes beside the JSON of a value, in a blob.
+// fragmentReference refers to binary data that is stored in a blob, outside the JSON of a value.
 type fragmentReference struct {
 	Type     string          `json:"type"`
 	Format   string          `json:"format"`
@@ -47,7 +48,7 @@ type fragmentReference struct {
 	Metadata json.RawMessage `json:"metadata"`
 }
 
-// inputReference names an input.
+// inputReference refers to an input.
 type inputReference struct {
 	Type    string `json:"type"`
 	InputID string `json:"inputId"`
@@ -70,7 +71,7 @@ func newReference(v *state.View, ref state.Reference) any {
 	return executionReference{ref.Kind, newExecRef(v, ref.ID, ref.Module, ref.Target)}
 }
 
-// The forms of a result; which one depends on its type.
+// The documents for a result, by result type.
 type (
 	valueResult struct {
 		Type      string         `json:"type"` // value
@@ -81,23 +82,24 @@ type (
 		Type      string          `json:"type"` // error
 		CreatedBy *apitype.Actor  `json:"createdBy"`
 		Error     apitype.Failure `json:"error"`
-		Retry     *int            `json:"retry"`     // the attempt that follows, null if none does
-		Retryable *bool           `json:"retryable"` // what the task's own rule said, null if it has none
+		Retry     *int            `json:"retry"`     // the next attempt, or null if there is none
+		Retryable *bool           `json:"retryable"` // verdict of the task's own rule, or null if it has none
 	}
 	// lostResult is a timeout or an abandonment.
 	lostResult struct {
 		Type      string         `json:"type"` // timeout or abandoned
 		CreatedBy *apitype.Actor `json:"createdBy"`
-		Retry     *int           `json:"retry"` // the attempt that follows, null if none does
+		Retry     *int           `json:"retry"` // the next attempt, or null if there is none
 		Reason    string         `json:"reason,omitempty"`
 	}
-	// followedResult, a recurrence or suspension, is followed by another attempt.
+	// followedResult is a recurrence or suspension, which another attempt follows.
 	followedResult struct {
 		Type      string         `json:"type"` // recurred or suspended
 		CreatedBy *apitype.Actor `json:"createdBy"`
-		Successor int            `json:"successor"` // the attempt that follows
+		Successor int            `json:"successor"` // the next attempt
 	}
-	// linkedResult has the outcome of another execution: Result, once there is one.
+	// linkedResult takes its outcome from another execution. Result is that outcome, once there is
+	// one.
 	linkedResult struct {
 		Type      string          `json:"type"` // deferred, cached or spawned
 		CreatedBy *apitype.Actor  `json:"createdBy"`
@@ -122,7 +124,8 @@ func newValueDoc(v *state.View, in *state.Value) *valueDoc {
 	return out
 }
 
-// newExecRef names an execution; module and target are those of the execution where it is known.
+// newExecRef returns a reference to an execution. If the execution is known, its own module and
+// target replace the given ones.
 func newExecRef(v *state.View, id, module, target string) apitype.ExecRef {
 	ref := apitype.ExecRef{ExecutionID: id, Module: module, Target: target}
 	if parsed, ok := state.ParseExecutionID(id); ok {
@@ -133,7 +136,8 @@ func newExecRef(v *state.View, id, module, target string) apitype.ExecRef {
 	return ref
 }
 
-// rawJSON keeps a text that is no JSON from spoiling the document that it stands in.
+// rawJSON returns data, or null if data is not valid JSON, so that it cannot corrupt the enclosing
+// document.
 func rawJSON(data []byte) json.RawMessage {
 	if !json.Valid(data) {
 		return json.RawMessage("null")
@@ -141,7 +145,7 @@ func rawJSON(data []byte) json.RawMessage {
 	return data
 }
 
-// newResultDoc gives nil for no result.
+// newResultDoc returns the document for a result, or nil if r is nil.
 func newResultDoc(v *state.View, r *state.Result) any {
 	if r == nil {
 		return nil

@@ -59,7 +59,7 @@ func follow(ctx context.Context, s *Server, path string) (*live, chan struct{}) 
 	return l, done
 }
 
-// next gives the next event of a run's stream, or what else was sent.
+// next returns the next event of a run's stream, or what else was sent.
 func (l *live) next(t *testing.T) (event runEventIn, raw string) {
 	t.Helper()
 	raw = <-l.sent
@@ -205,7 +205,7 @@ func TestSlowClientIsCut(t *testing.T) {
 		began := time.Now()
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
 		<-done
-		if d := time.Since(began); d < eventTime || d > 2*eventTime {
+		if d := time.Since(began); d < eventWriteTimeout || d > 2*eventWriteTimeout {
 			t.Errorf("cut after %s", d)
 		}
 	})
@@ -272,7 +272,8 @@ func TestAwaitRun(t *testing.T) {
 	})
 }
 
-// TestAwaitSurvivesARestore: a snapshot replaces the database, and the watches of the old one hear nothing.
+// TestAwaitSurvivesARestore: a snapshot replaces the database, and the watches of the old one hear
+// nothing.
 func TestAwaitSurvivesARestore(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -284,7 +285,7 @@ func TestAwaitSurvivesARestore(t *testing.T) {
 		time.AfterFunc(time.Second, func() { restore(t, m.store, later.store) })
 		began := time.Now()
 		rep := ask(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "")
-		if !strings.Contains(rep.Body.String(), `"timeout"`) || time.Since(began) > time.Second+relook {
+		if !strings.Contains(rep.Body.String(), `"timeout"`) || time.Since(began) > time.Second+recheckInterval {
 			t.Errorf("%s after %s", rep.Body, time.Since(began))
 		}
 	})
@@ -355,7 +356,7 @@ func TestStreamsAreLimited(t *testing.T) {
 		path := "/topics/workspaces/" + w + "/runs/" + m.submit(w, "m", "flow").RunID
 		ctx, cancel := context.WithCancel(t.Context())
 		var ends []chan struct{}
-		for range clientStreams {
+		for range maxClientStreams {
 			l, done := follow(ctx, s, path)
 			l.next(t)
 			ends = append(ends, done)
@@ -383,7 +384,8 @@ func TestStreamsAreLimited(t *testing.T) {
 	})
 }
 
-// TestWideRunsComeInParts: no event has more steps than are made at once, and together they have all.
+// TestWideRunsComeInParts: no event has more steps than are made at once, and together they have
+// all.
 func TestWideRunsComeInParts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -11,27 +11,27 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// runEvent is one event of a run's stream: the document first, then steps that are new or changed. A document with many steps
-// comes without some of them, which follow at once.
+// runEvent is an event of a run's stream: first the document, then new or changed steps. A document
+// with many steps is sent without some of them, which follow immediately.
 type runEvent struct {
 	Index    uint64              `json:"index"`
 	Document *runDoc             `json:"document,omitempty"`
 	Steps    map[string]*stepDoc `json:"steps,omitempty"`
-	More     bool                `json:"more,omitempty"` // steps as of Index follow at once
+	More     bool                `json:"more,omitempty"` // more steps as of Index follow immediately
 }
 
-// runForm is how a stream tells the steps of a run.
-type runForm struct {
-	// send sends steps as they are in a view. begins says that it is the first time.
-	send func(ctx context.Context, out *events, v *state.View, run seenRun, steps []*state.Step, begins bool) error
-	// childless says that a step does not change with the steps that it calls.
+// runStreamFormat defines how a stream encodes the steps of a run.
+type runStreamFormat struct {
+	// send sends steps as they are in a view. first is true on the first call.
+	send func(ctx context.Context, out *eventWriter, v *state.View, run visibleRun, steps []*state.Step, first bool) error
+	// childless indicates that a step's document does not change when the step calls other steps.
 	childless bool
-	// every is the least time between two events, so that changes gather.
-	every time.Duration
+	// minInterval is the minimum time between two events, so that changes are batched.
+	minInterval time.Duration
 }
 
-// streamRun sends a run and then what changes, until the client goes or the node stops.
-func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runForm) error {
+// streamRun sends a run and then its changes, until the client disconnects or the node stops.
+func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStreamFormat) error {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
 	reading, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
@@ -41,56 +41,56 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runForm)
 	if err != nil {
 		return err
 	}
-	run, ok := seeRun(v, workspace, id)
+	run, ok := findVisibleRun(v, workspace, id)
 	if !ok {
-		return noRun(v, workspace, id)
+		return runNotFound(v, workspace, id)
 	}
-	ctx, done, err := s.stream(r)
+	ctx, done, err := s.beginStream(r)
 	if err != nil {
 		return err
 	}
 	defer done()
-	out := newEvents(w)
+	out := newEventWriter(w)
 	began := time.Now()
 	watch := newRunWatch(run)
 	watch.childless = form.childless
-	steps, changed := watch.look(v)
+	steps, changed := watch.scan(v)
 	if form.send(ctx, out, v, run, steps, true) != nil {
 		return nil
 	}
 	last := time.Now()
 	for {
-		pause(ctx, form.every, time.Since(began))
+		throttle(ctx, form.minInterval, time.Since(began))
 		if v = s.nextView(ctx, changed); v == nil {
 			return nil
 		}
 		if v, err = s.Archive.Beside(ctx, v, id); err != nil {
-			return nil // it comes back
+			return nil // the client reconnects
 		}
 		began = time.Now()
-		steps, changed = watch.look(v)
+		steps, changed = watch.scan(v)
 		switch {
 		case len(steps) > 0:
 			err = form.send(ctx, out, v, run, steps, false)
 			last = time.Now()
-		case time.Since(last) >= aliveEvery:
+		case time.Since(last) >= keepAliveInterval:
 			if _, err := s.State.Read(ctx, false); isBehind(err) {
-				return nil // nothing new arrives here: it comes back, and is passed on
+				return nil // this replica is behind; the client reconnects and is forwarded
 			}
-			err = out.alive()
+			err = out.keepAlive()
 			last = time.Now()
 		}
 		if err != nil {
-			return nil // the client is gone, or too slow
+			return nil // the client disconnected or is too slow
 		}
 	}
 }
 
-// sendSteps sends whole steps of a run, at first with the document. Of many steps one event has some, and the next ones are made
-// when the client has taken it.
-func (s *Server) sendSteps(ctx context.Context, out *events, v *state.View, run seenRun, steps []*state.Step, begins bool) error {
+// sendSteps sends the full documents of a run's steps, with the run document on the first call.
+// Many steps are split across events, each built after the client has accepted the previous one.
+func (s *Server) sendSteps(ctx context.Context, out *eventWriter, v *state.View, run visibleRun, steps []*state.Step, first bool) error {
 	var doc *runDoc
-	if begins {
+	if first {
 		doc = emptyRunDoc(v, run.Run)
 	}
 	definitions, reasons := s.Metrics.Definitions(ctx, run.ID), newReasons(v)
@@ -101,7 +101,7 @@ func (s *Server) sendSteps(ctx context.Context, out *events, v *state.View, run 
 		for _, step := range some {
 			docs[step.ID().String()] = newStepDoc(v, run, step, reasons)
 		}
-		define(definitions, docs)
+		addMetricDefinitions(definitions, docs)
 		event := runEvent{Index: v.Index(), Steps: docs, More: len(steps) > 0}
 		if doc != nil {
 			doc.Steps, event.Steps, event.Document = docs, nil, doc
@@ -113,10 +113,11 @@ func (s *Server) sendSteps(ctx context.Context, out *events, v *state.View, run 
 	}
 }
 
-// nextView waits until something has changed, or for a while, and gives the view as it is then; nil when ctx ends.
+// nextView waits for a change, or at most recheckInterval, and returns the current view. It returns
+// nil when ctx is done.
 func (s *Server) nextView(ctx context.Context, changed *state.Watch) *state.View {
-	wait, cancel := context.WithTimeout(ctx, relook)
-	_ = changed.Wait(wait) // looked at again in any case
+	wait, cancel := context.WithTimeout(ctx, recheckInterval)
+	_ = changed.Wait(wait) // the state is reread either way
 	cancel()
 	if ctx.Err() != nil {
 		return nil
@@ -128,34 +129,34 @@ func (s *Server) nextView(ctx context.Context, changed *state.Watch) *state.View
 	return reading.View
 }
 
-// maxExtras is how many unfinished executions are watched for new dependencies, groups and memo hits; those of the others are seen
-// with the next change of the execution.
+// maxExtras is the maximum number of unfinished executions that are watched for new dependencies,
+// groups and memo hits. For the others, these appear with the next change of the execution.
 const maxExtras = 100
 
-// runWatch finds the steps of a run that changed since it last looked. Rows are never changed in place, so that a row is
-// the same as before exactly if its pointer is.
+// runWatch finds the steps of a run that have changed since its last scan. Rows are never modified
+// in place, so a row is unchanged if and only if its pointer is the same.
 type runWatch struct {
-	run  seenRun
+	run  visibleRun
 	seen map[state.ExecutionID]*state.Execution
-	// extras counts the dependencies, groups, memo hits, inputs and streams, and what has changed of these, of unfinished executions, which
-	// come without a change of the execution.
+	// extras counts, for each unfinished execution, its dependencies, groups, memo hits, inputs and
+	// streams, and their state changes. These change without the execution's row changing.
 	extras map[state.ExecutionID]int
-	// open are the executions that have the outcome of another, as long as there is none.
+	// open holds the linked executions whose target has no outcome yet.
 	open map[state.ExecutionID]bool
-	// reasons say why queued executions cannot begin, which changes with the sessions.
+	// reasons holds why queued executions cannot start, which changes with the sessions.
 	reasons map[state.ExecutionID]string
-	// childless leaves out steps that have only called others.
+	// childless omits steps whose only change is that they called other steps.
 	childless bool
 }
 
-func newRunWatch(run seenRun) *runWatch {
+func newRunWatch(run visibleRun) *runWatch {
 	return &runWatch{run: run, seen: map[state.ExecutionID]*state.Execution{}, extras: map[state.ExecutionID]int{}, open: map[state.ExecutionID]bool{},
 		reasons: map[state.ExecutionID]string{}}
 }
 
-// look gives the steps that are new or changed, and what to wait on for the next change.
-func (w *runWatch) look(v *state.View) ([]*state.Step, *state.Watch) {
-	watching := v.Watching() // of what tells a change only, not of what the documents need
+// scan returns the new or changed steps, and a watch that fires on the next change.
+func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
+	watching := v.Watching() // watch only what signals a change, not all that the documents read
 	dirty, extras, reasons := map[state.StepID]bool{}, map[state.ExecutionID]int{}, newReasons(v)
 	for e := range watching.RunExecutions(w.run.ID, 0) {
 		if !w.run.shows(e) {
@@ -171,7 +172,7 @@ func (w *runWatch) look(v *state.View) ([]*state.Step, *state.Watch) {
 			markParent(v, id.StepID(), dirty)
 		}
 		if e.Result != nil && e.Result.Link != "" && (old != e || w.open[id]) {
-			w.linked(watching, id, dirty)
+			w.checkLinked(watching, id, dirty)
 		}
 		if e.Result == nil || w.open[id] {
 			if reason := reasons.of(e); reason != w.reasons[id] {
@@ -197,8 +198,9 @@ func (w *runWatch) look(v *state.View) ([]*state.Step, *state.Watch) {
 	return steps, watching.Changed()
 }
 
-// linked looks whether an execution that has the outcome of another has it by now.
-func (w *runWatch) linked(watching *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
+// checkLinked marks the step of a linked execution as dirty once the execution's outcome becomes
+// available.
+func (w *runWatch) checkLinked(watching *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
 	if scheduler.Outcome(watching, id) == nil {
 		w.open[id] = true
 	} else if w.open[id] {
@@ -207,7 +209,7 @@ func (w *runWatch) linked(watching *state.View, id state.ExecutionID, dirty map[
 	}
 }
 
-// markParent marks the step that called this one: its list of children has grown.
+// markParent marks the calling step as dirty, because its list of children has grown.
 func markParent(v *state.View, id state.StepID, dirty map[state.StepID]bool) {
 	if s := v.Step(id); s != nil && s.Parent != "" {
 		if parent, ok := state.ParseExecutionID(s.Parent); ok {
@@ -219,13 +221,13 @@ func markParent(v *state.View, id state.StepID, dirty map[state.StepID]bool) {
 func countExtras(v *state.View, id state.ExecutionID) (n int) {
 	for d := range v.Dependencies(id) {
 		n++
-		if on, ok := state.ParseInputID(d.On); ok && ended(v.Input(on)) {
+		if on, ok := state.ParseInputID(d.On); ok && hasResponse(v.Input(on)) {
 			n++
 		}
 	}
 	for in := range v.InputsOf(id) {
 		n++
-		if ended(in) {
+		if hasResponse(in) {
 			n++
 		}
 	}
@@ -250,5 +252,5 @@ func countExtras(v *state.View, id state.ExecutionID) (n int) {
 	return n
 }
 
-// ended tells whether an input has its response.
-func ended(in *state.Input) bool { return in != nil && in.Response != nil }
+// hasResponse reports whether an input has a response.
+func hasResponse(in *state.Input) bool { return in != nil && in.Response != nil }

@@ -6,33 +6,35 @@ import (
 	"sync/atomic"
 )
 
-// maxUnproven is how many bytes a node holds, in all, of bodies whose signatures are not checked yet: four of the largest.
-const maxUnproven = 100 << 20
+// maxUnverifiedBytes limits the total size of the request bodies that a node buffers before their
+// signatures are verified. It allows four bodies of the maximum size.
+const maxUnverifiedBytes = 100 << 20
 
-var errManyUnproven = errors.New("this node is receiving too much from senders whose signatures it has not checked yet")
+var errUnverifiedLimit = errors.New("this node is receiving too much from senders whose signatures it has not checked yet")
 
-// unproven is the body of a sender that may not know the secret. Bytes count as they arrive, so that to announce many takes nothing from others.
-type unproven struct {
+// unverifiedBody is the request body of a sender that is not yet authenticated. Bytes are counted
+// as they arrive, so announcing a large body does not use up the budget of other senders.
+type unverifiedBody struct {
 	io.ReadCloser
 	total    *atomic.Int64 // of the node
 	held     int64
 	released bool
 }
 
-func (u *unproven) Read(p []byte) (int, error) {
+func (u *unverifiedBody) Read(p []byte) (int, error) {
 	n, err := u.ReadCloser.Read(p)
 	if u.released || n == 0 {
 		return n, err
 	}
 	u.held += int64(n)
-	if u.total.Add(int64(n)) > maxUnproven {
-		return 0, errManyUnproven
+	if u.total.Add(int64(n)) > maxUnverifiedBytes {
+		return 0, errUnverifiedLimit
 	}
 	return n, err
 }
 
-// release gives back what was counted. What is read later does not count.
-func (u *unproven) release() {
+// release returns the counted bytes to the budget. Later reads are not counted.
+func (u *unverifiedBody) release() {
 	u.total.Add(-u.held)
 	u.held, u.released = 0, true
 }

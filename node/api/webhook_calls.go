@@ -21,12 +21,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// hookPath begins the addresses of webhooks. Their secret is never a part of the path, so logs may have that.
+// hookPath is the path prefix of webhook URLs. The secret is never part of the path, so the path is
+// safe to log.
 const hookPath = "/hooks/"
 
 // findWebhook returns the webhook that the path of a request names.
 func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
@@ -36,14 +37,15 @@ func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, erro
 	if h == nil {
 		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
 	}
-	noteOf(r).about("workspaceId", h.Workspace)
-	noteOf(r).about("name", h.Name)
+	auditRecordOf(r).addSubject("workspaceId", h.Workspace)
+	auditRecordOf(r).addSubject("name", h.Name)
 	return reading.View, h, nil
 }
 
-// checkWebhook answers the GET or HEAD request with which some senders test a URL before they save
-// it. A request with data or the secret in a header is meant as a delivery. It is refused, so that
-// its sender does not take it for delivered. So is any request to a webhook without sender options.
+// checkWebhook handles the GET or HEAD request that some senders use to test a URL before saving
+// it. A request with data, or with the secret in a header, is intended as a delivery, and is
+// refused so that the sender does not consider it delivered. Any request to a webhook without
+// sender options is refused too.
 func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	query.Del("secret")
@@ -56,25 +58,25 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// callWebhook starts the workflow of a webhook for a sender that knows its secret.
+// callWebhook authenticates the sender and starts the webhook's workflow.
 func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	v, h, err := s.findWebhook(r)
 	if err != nil {
 		return err
 	}
 	now := max(v.Time(), time.Now().UnixMilli())
-	stranger := &unproven{ReadCloser: r.Body, total: &s.unprovenBytes}
-	defer stranger.release()
-	body := bodyOfCall(w, r, h, stranger)
+	unverified := &unverifiedBody{ReadCloser: r.Body, total: &s.unverifiedBytes}
+	defer unverified.release()
+	body := lazyHookBody(w, r, h, unverified)
 	if senderOf(h.Terms).IsCertificateCheck(r.Header, body) {
 		w.WriteHeader(http.StatusOK)
 		return nil
 	}
-	err = s.prove(r, h, body)
-	stranger.release()
-	proven := err == nil
-	if proven {
-		noteOf(r).by(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
+	err = s.authenticateSender(r, h, body)
+	unverified.release()
+	authenticated := err == nil
+	if authenticated {
+		auditRecordOf(r).setPrincipal(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
 		var call acceptedCall
 		if call, err = s.deliver(w, r, v, h, now, body); err == nil {
 			return s.answerCall(w, r, h, call)
@@ -84,9 +86,9 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	if after, ok := e.Details.(map[string]string); ok && after["retryAfter"] != "" {
 		w.Header().Set("Retry-After", after["retryAfter"])
 	}
-	undecided := isForOthers(err) || e.Code == apitype.CodeNoQuorum // which is no refusal
-	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: preview.Middle(e.Message, maxRefusal), Proven: proven}); !undecided && note.IsNews(h, now) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTime)
+	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // which is no refusal
+	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: preview.TruncateMiddle(e.Message, maxRefusal), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()
 		if _, err := s.State.Decide(ctx, note); err != nil {
 			s.Logger.Warn("the refusal by a webhook could not be noted", "webhook", h.Name, "refusal", e.Code, "error", err)
@@ -95,10 +97,10 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// maxRefusal is how many characters of a refusal a webhook keeps.
+// maxRefusal is the maximum number of characters of a refusal that a webhook stores.
 const maxRefusal = 300
 
-// deliver checks the request of a known sender, and has the leader decide on it.
+// deliver validates the request of an authenticated sender and submits it to the leader.
 func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64, body func() ([]byte, error)) (acceptedCall, error) {
 	data, err := body()
 	if err != nil {
@@ -109,9 +111,10 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --id' says where the delivery id is"}
 	}
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
-	// A delivery that is about to be forgotten gets its arguments, in case it is new to the leader.
+	// A delivery whose record is about to expire still gets arguments, in case the leader treats it
+	// as new.
 	if !q.Ping && scheduler.Delivered(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
-		if err := scheduler.WebhookCloses(h, now); err != nil { // before any blob is stored
+		if err := scheduler.CheckWebhookOpen(h, now); err != nil { // before any blob is stored
 			return acceptedCall{}, err
 		}
 		if q.Arguments, err = s.hookArguments(r, v, h, data); err != nil {
@@ -122,18 +125,19 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	return acceptedCall{Answer: answer, challenge: delivery.Challenge}, err
 }
 
-// bodyOfCall gives a function that reads the body when it is first needed, so that most strangers cost no memory.
-func bodyOfCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, from io.ReadCloser) func() ([]byte, error) {
+// lazyHookBody returns a function that reads the body on first use, so that most unauthenticated
+// requests cost no memory.
+func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, from io.ReadCloser) func() ([]byte, error) {
 	return sync.OnceValues(func() ([]byte, error) {
 		control := http.NewResponseController(w)
-		_ = control.SetReadDeadline(time.Now().Add(replyTime))
+		_ = control.SetReadDeadline(time.Now().Add(replyTimeout))
 		data, err := io.ReadAll(http.MaxBytesReader(w, from, h.Terms.MaxSize))
-		_ = control.SetWriteDeadline(time.Now().Add(replyTime))
+		_ = control.SetWriteDeadline(time.Now().Add(replyTimeout))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
 			return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body has more than the %d bytes that the webhook takes", h.Terms.MaxSize),
 				Hint: "send less, or raise the limit with 'coflux webhooks update --max-size'"}
-		case errors.Is(err, errManyUnproven):
+		case errors.Is(err, errUnverifiedLimit):
 			w.Header().Set("Connection", "close")
 			return nil, &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "send the request again in a second, or to another node"}
 		case err != nil:
@@ -146,11 +150,11 @@ func bodyOfCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, from i
 	})
 }
 
-// prove refuses a sender that does not know the secret.
-func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, error)) error {
-	secret, err := s.Secrets.Open(h.Workspace, sealedAs(h.Name), h.Sealed)
+// authenticateSender refuses a sender that does not have the webhook's secret.
+func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func() ([]byte, error)) error {
+	secret, err := s.Secrets.Open(h.Workspace, webhookSecretName(h.Name), h.Sealed)
 	if err != nil {
-		return lockedWebhook()
+		return lockedWebhookError()
 	}
 	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*apitype.Error)) {
 		return err
@@ -162,16 +166,16 @@ func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, e
 	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
 }
 
-// hookArguments makes the arguments of a run, which are checked like those of any submission.
+// hookArguments builds the arguments of a run and validates them like those of any submission.
 func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
 	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, limited: true}
 	if sub.named, err = namedArguments(h.Terms, parametersOf(v, h), r.Header, data); err != nil {
 		return nil, err
 	}
-	if _, err := s.useChanges(r.Context(), sub); err != nil {
+	if _, err := s.reloadChanges(r.Context(), sub); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	arguments, err := s.bindSubmission(ctx, sub)
 	if e, ok := errors.AsType[*apitype.Error](err); ok && h.Terms.Body == "" && bind.IsUnknownParameter(e) {
@@ -180,7 +184,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel = context.WithTimeout(r.Context(), replyTime/2)
+	ctx, cancel = context.WithTimeout(r.Context(), replyTimeout/2)
 	defer cancel()
 	for _, a := range arguments {
 		if len(a.Extra.References) > 0 {
@@ -195,7 +199,8 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	return values, nil
 }
 
-// parametersOf gives those of a webhook's workflow by name, none if it is not registered.
+// parametersOf returns the parameters of the webhook's workflow by name. The map is empty if the
+// workflow is not registered.
 func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
 	f, _ := definition.Lookup(v, h.Workspace, h.Terms.Module, h.Terms.Target) // bindSubmission says what is wrong with the workflow
 	all := map[string]apitype.Parameter{}
@@ -205,7 +210,7 @@ func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter 
 	return all
 }
 
-// namedArguments gives the parameters what a request has for them.
+// namedArguments maps the body and headers of a webhook request to the workflow's parameters.
 func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]bind.Argument, error) {
 	body, err := senderOf(t).Parse(header, data)
 	if err != nil {

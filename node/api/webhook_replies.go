@@ -17,27 +17,31 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// calledDoc is the answer of a webhook.
+// calledDoc is the response of a webhook.
 type calledDoc struct {
 	RunID    *string `json:"runId"`    // null for a ping
-	Repeated bool    `json:"repeated"` // an earlier request with the same id has started the run
-	// Result is there if the webhook waits, and the run was completed in time. It is plain JSON, as 'coflux runs result' prints it.
+	Repeated bool    `json:"repeated"` // an earlier request with the same id started the run
+	// Result is set if the webhook waits and the run completed in time. It is plain JSON, as
+	// printed by 'coflux runs result'.
 	Result json.RawMessage `json:"result,omitempty"`
-	// Status is failed, abandoned or cancelled if the request is a repeat whose run has ended that way.
+	// Status is failed, abandoned or cancelled if the request is a redelivery whose run ended that
+	// way.
 	Status string `json:"status,omitempty"`
-	// Warning says why the result of a completed run is missing, or that the run of a repeat has failed.
+	// Warning explains why the result of a completed run is missing, or reports that the run of a
+	// redelivery failed.
 	Warning string `json:"warning,omitempty"`
-	// Challenge is that of Slack's URL verification.
+	// Challenge echoes the challenge of Slack's URL verification.
 	Challenge string `json:"challenge,omitempty"`
 }
 
-// acceptedCall is the leader's decision on a request, with the challenge that the request had.
+// acceptedCall is the leader's decision on a webhook request, along with the request's challenge.
 type acceptedCall struct {
 	scheduler.Answer
 	challenge string
 }
 
-// answerCall answers a request that was accepted. The run exists, so only its own failure is an error: after any other, the sender might start a second one.
+// answerCall responds to an accepted webhook request. The run already exists, so only the run's own
+// failure is reported as an error: after any other error, the sender might start a second run.
 func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, answer acceptedCall) error {
 	doc, status := calledDoc{RunID: apitype.OrNil(answer.RunID), Repeated: answer.Repeated, Challenge: answer.challenge}, http.StatusAccepted
 	var v *state.View
@@ -57,7 +61,7 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 	if answer.Repeated {
 		s.describeRepeat(r.Context(), h, &doc)
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	if result != nil && result.Type != state.ResultValue {
 		why := cmp.Or(result.Reason, result.Type.String())
 		if result.Error != nil {
@@ -92,8 +96,9 @@ func writeMessage(w http.ResponseWriter, result json.RawMessage) {
 	}
 }
 
-// describeRepeat says in the response to a redelivery if the first run has failed. The HTTP status
-// stays a success: after an error the sender would retry, and in the end disable the webhook.
+// describeRepeat reports in the response to a redelivery whether the first run failed. The HTTP
+// status remains a success, because after an error the sender would retry and eventually disable
+// the webhook.
 func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *calledDoc) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -110,10 +115,12 @@ func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *call
 
 var unsuccessful = map[string]string{statusFailed: "failed", statusAbandoned: "failed with its node", statusCancelled: "was cancelled"}
 
-// statusTimeout bounds reading the status of a run for a redelivery. Slack waits only three seconds.
+// statusTimeout bounds reading the status of a run for a redelivery. Slack waits only three
+// seconds.
 const statusTimeout = 2 * time.Second
 
-// deliveryStatus returns the status of a webhook's run, which may be archived, or "" if it is unknown.
+// deliveryStatus returns the status of a webhook's run, which may be archived, or "" if it is
+// unknown.
 func (s *Server) deliveryStatus(ctx context.Context, v *state.View, h *state.Webhook, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -121,16 +128,16 @@ func (s *Server) deliveryStatus(ctx context.Context, v *state.View, h *state.Web
 	if err != nil {
 		return ""
 	}
-	run, ok := seeRun(v, h.Workspace, id)
+	run, ok := findVisibleRun(v, h.Workspace, id)
 	if !ok {
 		return ""
 	}
 	return runStatus(run.latest(v, 1))
 }
 
-// awaitCall gives the outcome of a run, nil if it has none in time.
+// awaitCall waits for the outcome of a run. It returns nil if the run does not finish in time.
 func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (beside *state.View, result *state.Result) {
-	ctx, done, err := s.lasting(r)
+	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return nil, nil
 	}
@@ -141,21 +148,21 @@ func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (besid
 	if err != nil {
 		return nil, nil
 	}
-	_, _, _ = s.until(ctx, reading.View, func(v *state.View) (found bool, err error) {
+	_, _, _ = s.waitUntil(ctx, reading.View, func(v *state.View) (found bool, err error) {
 		beside, result, err = s.outcome(ctx, v, h.Workspace, run)
 		return result != nil, err
 	})
 	return beside, result
 }
 
-// plainJSON writes a value for programs that know nothing of Coflux.
+// plainJSON encodes a value as plain JSON for programs that are unaware of Coflux.
 func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Value) (json.RawMessage, error) {
 	if value == nil {
 		return json.RawMessage("null"), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replyTime)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	left := int64(mostHookSize)
+	left := int64(maxHookSize)
 	load := func(key string) ([]byte, error) {
 		content, size, err := s.Blobs.Open(ctx, key)
 		if err != nil {
@@ -163,7 +170,7 @@ func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Valu
 		}
 		defer content.Close()
 		if left -= size; left < 0 {
-			return nil, fmt.Errorf("it has more than %d MiB", mostHookSize>>20)
+			return nil, fmt.Errorf("it has more than %d MiB", maxHookSize>>20)
 		}
 		return io.ReadAll(content)
 	}

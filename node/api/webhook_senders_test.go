@@ -120,17 +120,17 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 			var texts []string
 			for range 4 {
 				time.Sleep(15 * time.Second)
-				h.must(&scheduler.LookForAlerts{})
+				h.must(&scheduler.EvaluateAlerts{})
 			}
-			for n := range h.store.View().Notices() {
-				var content scheduler.NoticeContent
+			for n := range h.store.View().Notifications() {
+				var content scheduler.NotificationContent
 				if err := json.Unmarshal(n.Content, &content); err != nil {
 					t.Fatal(err)
 				}
 				for _, e := range content.Events {
 					texts = append(texts, e.Workflow+": "+e.Text)
 				}
-				h.must(&scheduler.SettleNotice{ID: n.ID})
+				h.must(&scheduler.SettleNotification{ID: n.ID})
 			}
 			if len(texts) != min(len(want), 1) || !strings.Contains(strings.Join(texts, ""), want) {
 				t.Errorf("alerts %q, want %q", texts, want)

@@ -17,19 +17,19 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The usual limits of a webhook, and their bounds. GitHub sends at most 25 MB.
+// Defaults and bounds of a webhook's limits. GitHub sends at most 25 MB.
 const (
-	usualPerMinute, mostPerMinute = 60, 6000
-	usualHookSize, mostHookSize   = 1 << 20, 25 << 20
-	leastHookSecret               = 16
+	defaultPerMinute, maxPerMinute = 60, 6000
+	defaultHookSize, maxHookSize   = 1 << 20, 25 << 20
+	minHookSecretLength            = 16
 )
 
 func senderOf(t state.WebhookTerms) webhook.Sender {
 	return webhook.Sender{Preset: t.Sender, Signature: t.Signature, ID: t.DeliveryID}
 }
 
-// sealedAs names the secret of a webhook among the things that are encrypted.
-func sealedAs(name string) string { return "webhook " + name }
+// webhookSecretName returns the name under which a webhook's secret is encrypted.
+func webhookSecretName(name string) string { return "webhook " + name }
 
 func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) ([]apitype.Webhook, error) {
 	id := r.PathValue("workspace")
@@ -55,18 +55,18 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+scheduler.DeliveryWindow {
 		doc.RepeatedStatus = apitype.OrNil(s.deliveryStatus(ctx, v, h, h.RepeatedRun))
 	}
-	if run, ok := seeRun(v, h.Workspace, h.Run); ok {
+	if run, ok := findVisibleRun(v, h.Workspace, h.Run); ok {
 		doc.Status = apitype.OrNil(runStatus(run.latest(v, 1)))
 	}
-	if !s.Secrets.Opens(h.Sealed) {
-		doc.Trouble = apitype.OrNil(lockedWebhook().Message)
+	if !s.Secrets.CanOpen(h.Sealed) {
+		doc.Trouble = apitype.OrNil(lockedWebhookError().Message)
 	} else if err := s.checkTerms(v, h.Workspace, t); err != nil {
 		doc.Trouble = apitype.OrNil(asError(err).Message)
 	}
 	return doc
 }
 
-func lockedWebhook() *apitype.Error {
+func lockedWebhookError() *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' makes one"}
 }
 
@@ -93,11 +93,11 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookTe
 	if t.Wait < 0 || t.Wait > maxAwait {
 		b.Reject("wait", "invalid", "the answer of a webhook waits for at most five minutes")
 	}
-	if t.PerMinute < 1 || t.PerMinute > mostPerMinute {
-		b.Reject("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", mostPerMinute))
+	if t.PerMinute < 1 || t.PerMinute > maxPerMinute {
+		b.Reject("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", maxPerMinute))
 	}
-	if t.MaxSize < 1 || t.MaxSize > mostHookSize {
-		b.Reject("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", mostHookSize>>20))
+	if t.MaxSize < 1 || t.MaxSize > maxHookSize {
+		b.Reject("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", maxHookSize>>20))
 	}
 }
 
@@ -110,12 +110,12 @@ func checkSender(b *fields.Object, t state.WebhookTerms) {
 	if t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
 		b.Reject("signature", "invalid", fields.Quote(t.Signature)+" is not the name of a header")
 	}
-	if t.DeliveryID != "" && !webhook.IsIDPlace(t.DeliveryID) {
+	if t.DeliveryID != "" && !webhook.IsIDLocation(t.DeliveryID) {
 		b.Reject("deliveryId", "invalid", fields.Quote(t.DeliveryID)+" does not say where the delivery id is: write header:NAME, body:FIELD or body:FIELD.FIELD")
 	}
 }
 
-// checkTerms refuses terms with which no request could start a run.
+// checkTerms refuses settings with which no request could start a run.
 func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerms) error {
 	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
 	if !ok {
@@ -141,20 +141,20 @@ func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerm
 	return nil
 }
 
-// newHookSecret encrypts the secret that a body has, or a new one.
+// newHookSecret encrypts the secret in the body, or a newly generated one if there is none.
 func (s *Server) newHookSecret(b *fields.Object, workspace, name string) []byte {
 	secret := b.String("secret", fields.HeaderValue, 1000)
 	if !b.Has("secret") {
 		secret = webhook.NewSecret()
-	} else if len(secret) < leastHookSecret {
-		b.Reject("secret", "invalid", fmt.Sprintf("the secret of a webhook has at least %d characters, so that nobody guesses it", leastHookSecret))
+	} else if len(secret) < minHookSecretLength {
+		b.Reject("secret", "invalid", fmt.Sprintf("the secret of a webhook has at least %d characters, so that nobody guesses it", minHookSecretLength))
 	}
-	return s.Secrets.Seal(workspace, sealedAs(name), secret)
+	return s.Secrets.Seal(workspace, webhookSecretName(name), secret)
 }
 
 func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
 	q := &scheduler.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Terms: state.WebhookTerms{Module: req.Module, Target: req.Target, PerMinute: usualPerMinute, MaxSize: usualHookSize}}
+		Terms: state.WebhookTerms{Module: req.Module, Target: req.Target, PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
 	applyOptions(b, req.WebhookOptions, &q.Terms)
 	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
 	if err := b.Err(); err != nil {
@@ -174,12 +174,13 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	return s.webhookSecret(q.Workspace, q.Name, answer)
 }
 
-// webhookSecret returns the secret that the decision has. For a repeated request, that is not the one that was just made.
+// webhookSecret returns the secret that the decision has. For a repeated request, that is not the
+// one that was just made.
 func (s *Server) webhookSecret(workspace, name string, answer scheduler.Answer) (*apitype.WebhookSecret, error) {
 	if answer.Webhook == "" {
 		return nil, notFound("webhook", name)
 	}
-	secret, err := s.Secrets.Open(workspace, sealedAs(name), []byte(answer.Sealed))
+	secret, err := s.Secrets.Open(workspace, webhookSecretName(name), []byte(answer.Sealed))
 	if err != nil {
 		return nil, err
 	}

@@ -273,15 +273,15 @@ func TestWebhookAnswersWithTheResult(t *testing.T) {
 func TestBodiesOfUnprovenSendersShareABudget(t *testing.T) {
 	t.Parallel()
 	h := newHooked(t, "")
-	const body, others = `{"item":"tea"}`, maxUnproven - 20
+	const body, others = `{"item":"tea"}`, maxUnverifiedBytes - 20
 	signed := func(body string) *httptest.ResponseRecorder {
 		return ask(h.s, "POST", h.Path, body, "X-Hub-Signature-256", "sha256=00")
 	}
-	h.s.unprovenBytes.Store(others)
+	h.s.unverifiedBytes.Store(others)
 	h.says(signed(body), 401, "another secret")
 	h.says(signed(body+body), 503, "overloaded")
 	h.says(h.call(body+strings.Repeat(" ", 100)), 202, "") // who shows the secret does not count
-	if left := h.s.unprovenBytes.Load() - others; left != 0 {
+	if left := h.s.unverifiedBytes.Load() - others; left != 0 {
 		t.Errorf("%d bytes were not given back", left)
 	}
 }

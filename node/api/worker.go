@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// worker attaches an agent-only process: its frames are passed on to the leader. A page of another origin is refused
-// by Accept.
+// worker attaches an agent-only process and relays its frames to the leader. Accept refuses
+// cross-origin requests.
 func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 	project, err := s.project(r)
 	if err != nil {
@@ -21,22 +21,23 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which speak WebSocket",
 			Hint: "start one with: coflux worker MODULE"}
 	}
-	ctx, done, err := s.lasting(r)
+	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return err
 	}
 	defer done()
 	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{CompressionMode: websocket.CompressionDisabled})
 	if err != nil {
-		return nil // Accept has answered
+		return nil // Accept has already responded
 	}
-	s.write(noteOf(r)) // not at its end, which may be weeks away
+	s.writeAudit(auditRecordOf(r)) // audit now; the connection may last for weeks
 	s.AttachWorker(ctx, project, conn)
 	return nil
 }
 
-// workerDied takes a statement of a worker's guard, that nothing of its session is alive (../RULES.md 6). Only workers' sessions
-// can be given up so: a node's guard speaks to nodes.
+// workerDied accepts a report from a worker's guard that nothing of the worker's session is alive
+// (../RULES.md 6). Only worker sessions can be declared lost this way; a node's guard reports to
+// nodes.
 func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.WorkerDiedRequest) error {
 	sees, err := s.scope(r)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestWorkerConnects over a real socket, in the project that it names; a web page of another origin does not.
+// TestWorkerConnects over a real socket, in the project that it names; a web page of another origin
+// does not.
 func TestWorkerConnects(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemory(t).server(nil)

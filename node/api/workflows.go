@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// latestRuns is how many runs of each workflow the summary shows.
+	// latestRuns is the number of runs per workflow in the summary.
 	latestRuns = 30
-	// maxSummarised bounds the archived runs that a summary looks at.
+	// maxSummarised is the maximum number of archived runs scanned for a summary.
 	maxSummarised = 100_000
 )
 
@@ -33,18 +33,18 @@ func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*
 		return nil, err
 	}
 	for _, summary := range doc {
-		conclude(summary)
+		finishSummary(summary)
 	}
 	return doc, nil
 }
 
-// newWorkflowSummaries has the runs in the tables, by module/target.
+// newWorkflowSummaries returns summaries of the unarchived runs, keyed by module/target.
 func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.WorkflowSummary {
 	doc, waiting := map[string]*apitype.WorkflowSummary{}, newWaiting(v, workspace)
 	for f := range v.Workflows(workspace) {
 		summary := &apitype.WorkflowSummary{Module: f.Module, Target: f.Name, Runs: []apitype.LatestRun{}}
 		var described struct{ Instruction string }
-		_ = json.Unmarshal(f.Definition, &described) // was checked when it was registered
+		_ = json.Unmarshal(f.Definition, &described) // validated at registration
 		summary.Description = preview.FirstLine(described.Instruction)
 		for run := range v.RunsByTarget(workspace, f.Module, f.Name, 0, "") {
 			status, root, last := waiting.status(v, run)
@@ -62,9 +62,10 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 	return doc
 }
 
-// addArchived fills up the runs of the summaries. What is archived is older than what is in the tables, but for a few runs.
+// addArchived fills the summaries up with archived runs. With few exceptions, these are older than
+// the unarchived runs.
 func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
-	open, looked := 0, 0 // workflows with fewer runs, and runs
+	open, scanned := 0, 0 // workflows that need more runs; runs scanned
 	for _, summary := range doc {
 		if len(summary.Runs) < latestRuns {
 			open++
@@ -77,7 +78,7 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 		if err != nil {
 			return err
 		}
-		if looked++; looked > maxSummarised {
+		if scanned++; scanned > maxSummarised {
 			break
 		}
 		summary := doc[run.Module+"/"+run.Target]
@@ -94,8 +95,8 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 	return nil
 }
 
-// conclude sorts the runs and computes what follows from them.
-func conclude(f *apitype.WorkflowSummary) {
+// finishSummary sorts the runs and computes their success rate and median duration.
+func finishSummary(f *apitype.WorkflowSummary) {
 	slices.SortFunc(f.Runs, func(a, b apitype.LatestRun) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.RunID, a.RunID))
 	})

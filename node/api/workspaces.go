@@ -43,14 +43,14 @@ func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request, req *ap
 	if err != nil {
 		return nil, err
 	}
-	if err := s.settled(r.Context(), w); err != nil {
+	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
 	return &apitype.IDResponse{ID: answer.WorkspaceID}, nil
 }
 
 func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateWorkspaceRequest) error {
-	rebase := b.Raw("baseId") != nil // null takes the base away
+	rebase := b.Raw("baseId") != nil // null removes the base
 	q := &scheduler.UpdateWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Name: req.Name, Rebase: rebase, Base: req.BaseID}
 	if err := b.Err(); err != nil {
@@ -79,12 +79,13 @@ func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspa
 	if _, err := s.decideInWorkspace(w, r, workspace, q, id); err != nil {
 		return err
 	}
-	return s.settled(r.Context(), w)
+	return s.waitApplied(r.Context(), w)
 }
 
-// decideInWorkspace is decideOnce for a request about a workspace, which has to be one that the client may see.
+// decideInWorkspace is like decideOnce, and first checks that the client has access to the
+// workspace.
 func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return scheduler.Answer{}, err
@@ -92,17 +93,18 @@ func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, works
 	return s.decideOnce(w, r, q, id)
 }
 
-// settled waits until the local replica has the decision that was just answered, so that stale lookups find it too.
-func (s *Server) settled(ctx context.Context, w http.ResponseWriter) error {
+// waitApplied waits until the local replica has applied the decision just made, so that stale reads
+// see it too.
+func (s *Server) waitApplied(ctx context.Context, w http.ResponseWriter) error {
 	want, _ := strconv.ParseUint(w.Header().Get("Coflux-Index"), 10, 64)
 	reading, err := s.State.Read(ctx, true)
 	if err != nil || reading.View.Index() >= want {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTime)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	if _, err = s.State.Read(ctx, false); isBehind(err) {
-		return nil // lookups are passed on, as this node has not even what was there before
+		return nil // this node lacks even earlier state, so reads are forwarded
 	}
 	return err
 }

@@ -90,7 +90,8 @@ func TestWorkspaceLife(t *testing.T) {
 	}
 }
 
-// TestWorkspaceChangesOnce: a repeat is answered as the first time and changes nothing, even after a later change.
+// TestWorkspaceChangesOnce: a repeat is answered as the first time and changes nothing, even after
+// a later change.
 func TestWorkspaceChangesOnce(t *testing.T) {
 	t.Parallel()
 	s, w := newMemory(t).server(nil)
@@ -112,7 +113,8 @@ func TestWorkspaceChangesOnce(t *testing.T) {
 	changed(t, s, "archive_workspace", archive)
 }
 
-// TestRunSeenFromAWorkspace: a run shows the executions of its own workspace and of the one that it is seen from.
+// TestRunSeenFromAWorkspace: a run shows the executions of its own workspace and of the one that it
+// is seen from.
 func TestRunSeenFromAWorkspace(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

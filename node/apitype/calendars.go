@@ -10,19 +10,21 @@ type Calendar struct {
 	Problem     string   `json:"problem"`     // why this node cannot read it; mostly empty
 	ChangedAt   int64    `json:"changedAt"`   // ms
 	ChangedBy   string   `json:"changedBy"`
-	// Days are its holidays and its other exceptions, in the year that was asked for or in the next twelve months.
+	// Days are its holidays and its other exceptions, in the year that was asked for or in the next
+	// twelve months.
 	Days []CalendarDay `json:"days"`
 }
 
 // CalendarDay is a free day or a working day.
 type CalendarDay struct {
-	Date    string `json:"date"` // in a request also 12-24, for every year
+	Date    string `json:"date"` // in a request also 12-24, forevery year
 	Name    string `json:"name,omitempty"`
 	Working bool   `json:"working,omitempty"` // people work on it; otherwise it is free
 	From    string `json:"from,omitempty"`    // in an answer: hand, the name of a file or the code of the country
 }
 
-// CalendarImport has the days of a file. They replace those that a file with this name has brought before.
+// CalendarImport has the days of a file. They replace those that a file with this name has brought
+// before.
 type CalendarImport struct {
 	File  string        `json:"file"`
 	Days  []CalendarDay `json:"days"`

@@ -8,7 +8,8 @@ type Bound struct {
 
 // Limit says how many executions that need a name may run at once, and which do.
 type Limit struct {
-	// Limit that holds now, null for none. A name with braces, such as customer:{id}, stands for many, each with this limit.
+	// Limit that holds now, null for none. A name with braces, such as customer:{id}, stands for
+	// many, each with this limit.
 	Limit *int `json:"limit"`
 	// Rate is how many may start in a time, such as 10/m, null for any number.
 	Rate     *string         `json:"rate"`

@@ -10,15 +10,18 @@ import (
 
 // Usage is the resource usage of an execution and its child processes. Sizes are bytes.
 type Usage struct {
-	CPUMs        float64 `json:"cpuMs"` // processor time
+	CPUMs        float64 `json:"cpuMs"` // CPU time
 	ReadBytes    int64   `json:"readBytes"`
 	WrittenBytes int64   `json:"writtenBytes"`
-	// Memory is the most that it had at once. It may have had more, unless Exact is set. It is left out for a call in a process that had as much before.
+	// Memory is the most that it had at once. It may have had more, unless Exact is set. It is left
+	// out for a call in a process that had as much before.
 	Memory int64 `json:"memory,omitempty"`
 	Exact  bool  `json:"exact,omitempty"`
-	// MemoryOf is how much it could have had: its limit, or else the memory of its node. It is left out if Memory is below 64 MiB.
+	// MemoryOf is how much it could have had: its limit, or else the memory of its node. It is left
+	// out if Memory is below 64 MiB.
 	MemoryOf int64 `json:"memoryOf,omitempty"`
-	// OutOfMemory says that the kernel has ended one of its processes because the machine had no more memory.
+	// OutOfMemory says that the kernel has ended one of its processes because the machine had no
+	// more memory.
 	OutOfMemory bool `json:"outOfMemory,omitempty"`
 }
 
@@ -27,7 +30,7 @@ type Costs struct {
 	By    string `json:"by"`
 	Since int64  `json:"since"` // the runs were started from then on, ms
 	Until int64  `json:"until"`
-	Rows  []Cost `json:"rows"` // those with the most processor time first
+	Rows  []Cost `json:"rows"` // those with the most CPU time first
 	More  int    `json:"more"` // rows that were left out; the total has them
 	Total Cost   `json:"total"`
 }
@@ -38,9 +41,10 @@ type Cost struct {
 	Runs        int    `json:"runs"`
 	Attempts    int    `json:"attempts"`
 	OutOfMemory int    `json:"outOfMemory"` // attempts
-	CPUMs       int64  `json:"cpuMs"`       // processor time of all of them
+	CPUMs       int64  `json:"cpuMs"`       // CPU time of all of them
 	CPUMsMedian int64  `json:"cpuMsMedian"` // of a run
-	// CPUTrend is by how many percent the median of the later half of the runs is above that of the earlier half; null for fewer than six runs.
+	// CPUTrend is by how many percent the median of the later half of the runs is above that of the
+	// earlier half; null for fewer than six runs.
 	CPUTrend *int `json:"cpuTrend"`
 	// MemoryHighest is the most that one attempt had. It may have had more, unless Exact is set.
 	MemoryHighest int64 `json:"memoryHighest"`
@@ -51,7 +55,8 @@ type Cost struct {
 	MemoryMiBSeconds int64 `json:"memoryMiBSeconds"`
 	ReadBytes        int64 `json:"readBytes"`
 	WrittenBytes     int64 `json:"writtenBytes"`
-	// CPUMsOverTime and MemoryOverTime have the sum and the highest value for each of 30 equal parts of the time.
+	// CPUMsOverTime and MemoryOverTime have the sum and the highest value for each of 30 equal
+	// parts of the time.
 	CPUMsOverTime  []int64 `json:"cpuMsOverTime"`
 	MemoryOverTime []int64 `json:"memoryOverTime"`
 }

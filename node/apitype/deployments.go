@@ -19,9 +19,11 @@ type Deployment struct {
 	TakenOver bool                `json:"takenOver,omitempty"`
 	Versions  []DeploymentVersion `json:"versions"` // that are kept, the newest first
 	Script    bool                `json:"script"`   // it is a single file that was sent only to be run
-	// Nodes are those that serve the workspace and are alive, by name: "" if the node offers the current version, otherwise what holds it up.
+	// Nodes are those that serve the workspace and are alive, by name: "" if the node offers the
+	// current version, otherwise what holds it up.
 	Nodes map[string]string `json:"nodes"`
-	// Unmet says for targets of the current version what they need and no node has, a sentence each: their executions wait.
+	// Unmet says for targets of the current version what they need and no node has, a sentence
+	// each: their executions wait.
 	Unmet []string `json:"unmet"`
 }
 

@@ -12,7 +12,8 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
-// The error codes of the HTTP layer. Package scheduler declares the others, and also CodeBadRequest.
+// The error codes of the HTTP layer. Package scheduler declares the others, and also
+// CodeBadRequest.
 const (
 	CodeBadRequest      = "bad_request"
 	CodeMethod          = "method_not_allowed"
@@ -29,9 +30,11 @@ const (
 	CodeHashMismatch    = "hash_mismatch"
 	CodeInvalidKey      = "invalid_key"
 	CodeAmbiguousNode   = "ambiguous_node"
-	// CodeValidationFailed: an answer does not fit the schema of its input; the details say where, as a text.
+	// CodeValidationFailed: an answer does not fit the schema of its input; the details say where,
+	// as a text.
 	CodeValidationFailed = "validation_failed"
-	// CodeImportFailed: this node cannot import the modules that are to be deployed; the details may have a traceback.
+	// CodeImportFailed: this node cannot import the modules that are to be deployed; the details
+	// may have a traceback.
 	CodeImportFailed = "import_failed"
 	// CodeRunFailed: the run for which a webhook has waited has no result; the details have its id.
 	CodeRunFailed = "run_failed"

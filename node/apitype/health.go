@@ -15,6 +15,7 @@ type Readiness struct {
 
 // CertificateQuery is the query of GET /ca.pem.
 type CertificateQuery struct {
-	// what the SHA-256 of the certificate begins with, 32 digits in hex, as tokens name it; if it is left out, or unknown: the present one
+	// what the SHA-256 of the certificate begins with, 32 digits in hex, as tokens name it; if it
+	// is left out, or unknown: the present one
 	Mesh string `json:"mesh,omitempty"`
 }

@@ -26,11 +26,13 @@ type Nodes struct {
 	Quorum bool    `json:"quorum"` // whether a majority of the voters can be reached
 	Term   uint64  `json:"term"`
 	Index  uint64  `json:"index"` // of the newest change that the node has
-	// Paused says that nothing starts in the whole mesh, because it was recovered or restored and nobody has resumed it yet.
+	// Paused says that nothing starts in the whole mesh, because it was recovered or restored and
+	// nobody has resumed it yet.
 	Paused bool `json:"paused,omitempty"`
 	// Insecure says that this node lets clients in from other machines without a token.
 	Insecure bool `json:"insecure,omitempty"`
-	// Survives is how many more nodes the mesh may lose at once, Standing says it in a sentence that the mesh begins.
+	// Survives is how many more nodes the mesh may lose at once, Standing says it in a sentence
+	// that the mesh begins.
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
@@ -54,7 +56,8 @@ func (n Nodes) NameOf(node string) string {
 type Drain struct {
 	At int64  `json:"at"` // ms
 	By string `json:"by,omitempty"`
-	// Busy is how many executions still run there. Durable ones that only wait do not count, because they go on elsewhere when the node stops.
+	// Busy is how many executions still run there. Durable ones that only wait do not count,
+	// because they go on elsewhere when the node stops.
 	Busy int `json:"busy"`
 	// Runs are the ids of up to five runs to which these belong, if the caller may see them.
 	Runs []string `json:"runs,omitempty"`
@@ -65,7 +68,8 @@ type Drain struct {
 
 // Fault is something wrong with a node, as some node sees it.
 type Fault struct {
-	// Kind is time if the time of the mesh differs from the clocks, and clock if the clocks of machines differ. The others are for people.
+	// Kind is time if the time of the mesh differs from the clocks, and clock if the clocks of
+	// machines differ. The others are for people.
 	Kind  string `json:"kind"`
 	Node  string `json:"node"`  // id
 	Text  string `json:"text"`  // a sentence that names the node and the remedy
@@ -85,14 +89,16 @@ type Node struct {
 	Role    string `json:"role"`    // leader, voter, replica, none or "other mesh" (RoleOther)
 	State   string `json:"state"`   // alive, suspect or gone
 	Version string `json:"version"`
-	// Python is the version of the node's interpreter, Platform its machine and C library, as "x86_64 glibc 2.36". Both are empty if it runs no Python.
+	// Python is the version of the node's interpreter, Platform its machine and C library, as
+	// "x86_64 glibc 2.36". Both are empty if it runs no Python.
 	Python   string `json:"python,omitempty"`
 	Platform string `json:"platform,omitempty"`
 	Slots    *int   `json:"slots"` // executions that may run at once; null if the node did not answer in time
 	Used     *int   `json:"used"`  // slots that are taken
 	// DiskFull says that the node takes no more values, files and log lines.
 	DiskFull bool `json:"diskFull,omitempty"`
-	// Divided says that the replicas of the state differ, as the node sees it, and that no majority agrees on one.
+	// Divided says that the replicas of the state differ, as the node sees it, and that no majority
+	// agrees on one.
 	Divided bool `json:"divided,omitempty"`
 	// Leaving says what the removal of the node waits for, if a person has removed it.
 	Leaving string `json:"leaving,omitempty"`
@@ -102,18 +108,22 @@ type Node struct {
 	Project  string       `json:"-"`     // of its workspace
 	Self     bool         `json:"self"`  // it is the node that answers
 	Since    int64        `json:"since"` // ms
-	// SilentSince is since when the mesh is out of contact with what runs there, ms; nil while it is not.
+	// SilentSince is since when the mesh is out of contact with what runs there, ms; nil while it
+	// is not.
 	SilentSince *int64 `json:"silentSince,omitempty"`
-	// Past says that it has been away for a day and has no vote, so lists leave it out. It takes part again if it comes back.
+	// Past says that it has been away for a day and has no vote, so lists leave it out. It takes
+	// part again if it comes back.
 	Past bool `json:"past,omitempty"`
 	// Resources are what tasks can need of it, by name.
 	Resources map[string]ResourceUse `json:"resources,omitempty"`
-	// Machine is how busy the machine is, with all that runs on it; left out if the node did not say it.
+	// Machine is how busy the machine is, with all that runs on it; left out if the node did not
+	// say it.
 	Machine *MachineUse `json:"machine,omitempty"`
 	// Workspace is the one that the node serves, Provides are its tags.
 	Workspace string              `json:"workspace,omitempty"`
 	Provides  map[string][]string `json:"provides,omitempty"`
-	// Hidden says that the node serves a workspace that the caller may not see, so its modules and tags are left out.
+	// Hidden says that the node serves a workspace that the caller may not see, so its modules and
+	// tags are left out.
 	Hidden bool `json:"hidden,omitempty"`
 }
 
@@ -184,7 +194,8 @@ type TraceEvent struct {
 	At          int64  `json:"at"` // wall clock, ns
 }
 
-// WithoutTargets says why a module may have no tasks and no workflows. plain are its functions, as MODULE/FUNCTION.
+// WithoutTargets says why a module may have no tasks and no workflows. plain are its functions, as
+// MODULE/FUNCTION.
 func WithoutTargets(plain []string) string {
 	if len(plain) == 0 {
 		return "does Python find another module of that name?"

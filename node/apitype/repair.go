@@ -5,15 +5,16 @@ import "encoding/json"
 // StepObservations are what a step of a durable run has observed, and replays when it resumes.
 type StepObservations struct {
 	Observations []Observation `json:"observations"` // oldest first
-	// HandledFailure is set if the step made calls after a failure that a rerun would forget. It says
-	// which step has failed, and what was called afterwards.
+	// HandledFailure is set if the step made calls after a failure that a rerun would forget. It
+	// says which step has failed, and what was called afterwards.
 	HandledFailure string `json:"handledFailure,omitempty"`
 	Strict         bool   `json:"strict"` // the run keeps such failures by default
 }
 
 // Observation is one record of StepObservations.
 type Observation struct {
-	// Kind is winner, loser, empty, failure, uncaught, result, timer, now, sleep, call, done or site.
+	// Kind is winner, loser, empty, failure, uncaught, result, timer, now, sleep, call, done or
+	// site.
 	Kind string `json:"kind"`
 	// Subject is the handle or timer that was observed, or the length of a sleep in milliseconds.
 	Subject string `json:"subject,omitempty"`
@@ -46,14 +47,15 @@ type StepValues struct {
 	// ScheduledAt is the time for which its run was planned, ms, and Zone the time zone of that.
 	ScheduledAt int64  `json:"scheduledAt"`
 	Zone        string `json:"zone"`
-	// Calls are those that it has made and that have succeeded, and Results the values of the executions to which any of the values refers, by id.
+	// Calls are those that it has made and that have succeeded, and Results the values of the
+	// executions to which any of the values refers, by id.
 	Calls   []FinishedCall        `json:"calls"`
 	Results map[string]ExactValue `json:"results"`
 	Cut     bool                  `json:"cut"` // there are more than these
 	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
 	HashSeed int64 `json:"hashSeed,omitempty"`
-	// Batches are the finished batches of its maps, or the step itself if it is one. Their arguments
-	// are the items and the settings of the batch. Older nodes leave the field out.
+	// Batches are the finished batches of its maps, or the step itself if it is one. Their
+	// arguments are the items and the settings of the batch. Older nodes leave the field out.
 	Batches []FinishedCall `json:"batches"`
 }
 
@@ -72,7 +74,8 @@ type ExactValue struct {
 	Masked bool            `json:"masked,omitempty"` // it has *** in place of a secret
 }
 
-// RepairRequest repairs a step. With neither Arguments nor Result, the step continues with the current code.
+// RepairRequest repairs a step. With neither Arguments nor Result, the step continues with the
+// current code.
 type RepairRequest struct {
 	Step      string            `json:"stepId" check:"text,200"`
 	Arguments map[string]string `json:"arguments,omitempty"` // JSON texts that replace arguments, by their position from 1

@@ -25,7 +25,8 @@ type Step struct {
 	Items      int                   `json:"items"` // of a batch: how many calls it makes
 	CreatedAt  int64                 `json:"createdAt"`
 	Executions map[string]*Execution `json:"executions"` // by attempt number
-	// Streams that it has written, by id, and Checkpoints that its next attempt would find, by name.
+	// Streams that it has written, by id, and Checkpoints that its next attempt would find, by
+	// name.
 	Streams     map[string]StreamFacts `json:"streams"`
 	Checkpoints map[string]Value       `json:"checkpoints"`
 	// Item is set if the step stands for an item of a map that was in a batch before.
@@ -61,11 +62,13 @@ type Execution struct {
 	SilentSince  *int64                      `json:"silentSince"`
 	Dependencies map[string]Dependency       `json:"dependencies"` // what it waits for, by id
 	Metrics      map[string]MetricDefinition `json:"metrics"`
-	// Reason says why no node could take it, or the execution that it waits for, however many slots were free.
+	// Reason says why no node could take it, or the execution that it waits for, however many slots
+	// were free.
 	Reason      string `json:"reason"`
 	Used        *Usage `json:"used"`        // nil until its node has said it
 	FailedItems int    `json:"failedItems"` // calls of a batch
-	// CreatedBy is who had the step run again, and Repair what that person has changed. Deployment or Files say which code it has run.
+	// CreatedBy is who had the step run again, and Repair what that person has changed. Deployment
+	// or Files say which code it has run.
 	CreatedBy  *Actor    `json:"createdBy"`
 	Repair     *Repair   `json:"repair"`
 	Deployment *Deployed `json:"deployment"`
@@ -74,13 +77,14 @@ type Execution struct {
 	Warnings []string `json:"warnings"`
 }
 
-// Dependency is something that an execution waits for, or has waited for. Status is that of an input: nil while it is open.
+// Dependency is something that an execution waits for, or has waited for. Status is that of an
+// input: nil while it is open.
 type Dependency struct {
 	Type   string  `json:"type"` // result | input | asset
 	Status *string `json:"status"`
 }
 
-// Asks tells whether the execution waits for the answer of a person.
+// Asks reports whether the execution waits for the answer of a person.
 func (e *Execution) Asks() bool {
 	for _, d := range e.Dependencies {
 		if d.Type == "input" && d.Status == nil {
@@ -107,7 +111,7 @@ func (s *Step) Latest() (attempt int, e *Execution) {
 	return attempt, e
 }
 
-// Failed gives the failed result that the attempt follows as a retry, nil when it follows none.
+// Failed returns the failed result that the attempt follows as a retry, nil when it follows none.
 func (s *Step) Failed(attempt int) *Result {
 	for _, x := range s.Executions {
 		if x.Result != nil && x.Result.Retry != nil && *x.Result.Retry == attempt {
@@ -117,7 +121,7 @@ func (s *Step) Failed(attempt int) *Result {
 	return nil
 }
 
-// Suspended tells whether the attempt follows one that was suspended.
+// Suspended reports whether the attempt follows one that was suspended.
 func (s *Step) Suspended(attempt int) bool {
 	for _, x := range s.Executions {
 		if x.Result != nil && x.Result.Type == ResultSuspended && x.Result.Successor != nil && *x.Result.Successor == attempt {
@@ -164,7 +168,8 @@ type RunSummary struct {
 	Labels      map[string]string `json:"labels,omitempty"`
 	Question    string            `json:"question,omitempty"` // the first line of the question that the run waits for
 	Priority    *int              `json:"priority,omitempty"` // from 0 to 9; left out if it is 5, the normal one, and for archived runs
-	// ExecutionID is the latest attempt of the workflow, by which an unfinished run is cancelled. Archived runs have none.
+	// ExecutionID is the latest attempt of the workflow, by which an unfinished run is cancelled.
+	// Archived runs have none.
 	ExecutionID string `json:"executionId,omitempty"`
 }
 
@@ -172,7 +177,8 @@ type RunSummary struct {
 type RunPage struct {
 	Runs   []RunSummary `json:"runs"`
 	Cursor *string      `json:"cursor"` // of the next page; null if this is the last
-	// Searched says that the runs have the words of the parameter search, which older nodes do not know.
+	// Searched says that the runs have the words of the parameter search, which older nodes do not
+	// know.
 	Searched bool `json:"searched,omitempty"`
 	// Hours are the last hours, the oldest first, if the parameter hours asks for them.
 	Hours []Hour `json:"hours,omitempty"`

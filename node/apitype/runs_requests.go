@@ -18,7 +18,8 @@ type RerunStepRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"` // that of the run, or one that is based on it
 	StepID      string `json:"stepId" check:"text,200"`
 	SameVersion bool   `json:"sameVersion,omitempty"` // run the version of the deployed code that the latest attempt had, instead of the current one
-	// KeepFailures says whether failures that a durable workflow has handled stay failures. By default they do only in a strict run.
+	// KeepFailures says whether failures that a durable workflow has handled stay failures. By
+	// default they do only in a strict run.
 	KeepFailures *bool `json:"keepFailures,omitempty"`
 	Idempotent
 }
@@ -28,13 +29,15 @@ type RunsQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Limit       int    `json:"limit,omitempty"`  // 1 to 500; 50 if it is left out
 	Before      string `json:"before,omitempty"` // the cursor of an earlier page: go on behind it
-	// one or more, with commas: queued, running, waiting (for a person), completed, failed (with the abandoned ones), cancelled, abandoned
+	// one or more, with commas: queued, running, waiting (for a person), completed, failed (with
+	// the abandoned ones), cancelled, abandoned
 	Status   string `json:"status,omitempty"`
 	Workflow string `json:"workflow,omitempty"` // module/name, or the name alone
 	Since    int64  `json:"since,omitempty"`    // created then or later, ms
 	Until    int64  `json:"until,omitempty"`    // created earlier, ms
 	Search   string `json:"search,omitempty"`   // words that they must have: in ids, arguments, errors, and titles of questions. by:ann, node:alpha and schedule:nightly name who started them, and where they ran. "Two words" belong together
-	// also count the runs of so many last hours by their status, at most 168. Of the other parameters, only workflow matters for this
+	// also count the runs of so many last hours by their status, at most 168. Of the other
+	// parameters, only workflow matters for this
 	Hours int `json:"hours,omitempty"`
 	ReadQuery
 }

@@ -16,10 +16,12 @@ type Schedule struct {
 	Jitter    int64               `json:"jitter"`
 	Priority  *int                `json:"priority"`         // of its runs; null if the workflow says it
 	Labels    map[string]string   `json:"labels,omitempty"` // of its runs
-	// Calendar is the one on whose working days it runs, and FreeDay what becomes of other due times: skip, before or after.
+	// Calendar is the one on whose working days it runs, and FreeDay what becomes of other due
+	// times: skip, before or after.
 	Calendar string `json:"calendar,omitempty"`
 	FreeDay  string `json:"freeDay,omitempty"`
-	// Blocked says why its calendar lets it start no further run, for example that there is none with this name.
+	// Blocked says why its calendar lets it start no further run, for example that there is none
+	// with this name.
 	Blocked string `json:"blocked,omitempty"`
 	// Declared says that it is in the code of its module.
 	Declared bool `json:"declared"`
@@ -56,14 +58,15 @@ type StrandedRun struct {
 	Reason string `json:"reason"` // what no node has, a sentence
 }
 
-// ScheduleOutcome is the run of a due time, or the reason why there is none. With Before it stands for all due times from At on that come before that.
+// ScheduleOutcome is the run of a due time, or the reason why there is none. With Before it stands
+// for all due times from At on that come before that.
 type ScheduleOutcome struct {
 	At      int64   `json:"at"`
 	Before  *int64  `json:"before,omitempty"`
 	RunID   *string `json:"runId"`
 	Skipped *string `json:"skipped"`
-	// Status of the run, as in the list of runs. It is null if there is no run or its record was removed, and for older runs if all schedules are
-	// listed.
+	// Status of the run, as in the list of runs. It is null if there is no run or its record was
+	// removed, and for older runs if all schedules are listed.
 	Status *string `json:"status"`
 }
 

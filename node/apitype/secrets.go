@@ -6,13 +6,15 @@ type Secret struct {
 	WorkspaceID string  `json:"workspaceId"`
 	SetAt       int64   `json:"setAt"`
 	SetBy       *string `json:"setBy"`
-	// Locked says that the value cannot be read, because the mesh was restored without the secret of the old one.
+	// Locked says that the value cannot be read, because the mesh was restored without the secret
+	// of the old one.
 	Locked bool `json:"locked,omitempty"`
 }
 
 // Rotated is the reply to a rotation of the mesh secret.
 type Rotated struct {
-	// AdminToken replaces the first token of the mesh, which ended with the old secret. It is empty if the mesh had none.
+	// AdminToken replaces the first token of the mesh, which ended with the old secret. It is empty
+	// if the mesh had none.
 	AdminToken string `json:"adminToken,omitempty"`
 }
 

@@ -36,7 +36,8 @@ func (f *Failure) traceback(fold bool) string {
 	return b.String() + f.Text()
 }
 
-// Text is the last line of the traceback. An error that no exception has caused is its message alone.
+// Text is the last line of the traceback. An error that no exception has caused is its message
+// alone.
 func (f *Failure) Text() string {
 	switch {
 	case f.Message == "":
@@ -47,8 +48,8 @@ func (f *Failure) Text() string {
 	return f.TypeName() + ": " + f.Message
 }
 
-// frameText is a frame as Python prints it. One without a file is a line between two tracebacks, or names the step to which
-// the frames below it belong.
+// frameText is a frame as Python prints it. One without a file is a line between two tracebacks, or
+// names the step to which the frames below it belong.
 func frameText(f Frame) string {
 	var name, code string
 	if f.Name != nil {

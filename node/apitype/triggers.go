@@ -1,6 +1,7 @@
 package apitype
 
-// Trigger starts runs of the workflow of the same name when something happens. Times are milliseconds.
+// Trigger starts runs of the workflow of the same name when something happens. Times are
+// milliseconds.
 type Trigger struct {
 	Module string `json:"module"`
 	Target string `json:"target"`
@@ -8,14 +9,16 @@ type Trigger struct {
 	// Watches says in a few words what Source says.
 	Watches string `json:"watches"`
 	Paused  bool   `json:"paused"`
-	// PausedBy names the person who has paused it. Reason says why it was paused, if no person did that.
+	// PausedBy names the person who has paused it. Reason says why it was paused, if no person did
+	// that.
 	PausedBy string `json:"pausedBy,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 	// Trouble is why it cannot look, once that has failed three times in a row.
 	Trouble string `json:"trouble,omitempty"`
 	// Looked is its latest look under the present leader, null for none.
 	Looked *Look `json:"looked"`
-	// Looking says that a look is under way. Next is when the next one is due, null if that is not known.
+	// Looking says that a look is under way. Next is when the next one is due, null if that is not
+	// known.
 	Looking bool   `json:"looking"`
 	Next    *int64 `json:"next"`
 	// Waiting is how many things it has found that have no run yet.
@@ -23,10 +26,12 @@ type Trigger struct {
 	// Started counts all its runs, and Past has the latest of them, the newest last.
 	Started int64          `json:"started"`
 	Past    []TriggeredRun `json:"past"`
-	// ExpectedBy is the deadline of Source.Expect. Overdue says that it has passed, or cannot be found.
+	// ExpectedBy is the deadline of Source.Expect. Overdue says that it has passed, or cannot be
+	// found.
 	ExpectedBy int64  `json:"expectedBy,omitempty"`
 	Overdue    string `json:"overdue,omitempty"`
-	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not get.
+	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not
+	// get.
 	Resembles string `json:"resembles,omitempty"`
 	// Succeeds names the trigger whose state this one has taken over.
 	Succeeds string `json:"succeeds,omitempty"`
@@ -79,7 +84,8 @@ type TriggeredRun struct {
 	At    int64  `json:"at"`
 	RunID string `json:"runId"`
 	What  string `json:"what"`
-	// Status and Error are as in RunSummary, and for an archived run only there if one trigger was asked for.
+	// Status and Error are as in RunSummary, and for an archived run only there if one trigger was
+	// asked for.
 	Status string `json:"status,omitempty"`
 	Error  string `json:"error,omitempty"`
 }

@@ -74,10 +74,12 @@ type Frame struct {
 // foreign matches the files of installed packages and of Python's own library.
 var foreign = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/`)
 
-// own tells whether a frame is in the user's own code. The files of extensions in C, such as pandas/_libs/parsers.pyx, are relative.
+// own reports whether a frame is in the user's own code. The files of extensions in C, such as
+// pandas/_libs/parsers.pyx, are relative.
 func (f Frame) own() bool { return path.IsAbs(f.File) && !foreign.MatchString(f.File) }
 
-// Raised is the frame that tells most about an error: the innermost one of the user's own code, or else the innermost one. Nil if there is none.
+// Raised is the frame that tells most about an error: the innermost one of the user's own code, or
+// else the innermost one. Nil if there is none.
 func Raised(frames []Frame) *Frame {
 	var last *Frame
 	for i := len(frames) - 1; i >= 0; i-- {

@@ -6,7 +6,8 @@ type Webhook struct {
 	Path   string `json:"path"` // behind the address of any node
 	Module string `json:"module"`
 	Target string `json:"target"`
-	// Body is the parameter that gets the whole body; null = the fields of the body are the arguments.
+	// Body is the parameter that gets the whole body; null = the fields of the body are the
+	// arguments.
 	Body      *string           `json:"body"`
 	Headers   map[string]string `json:"headers"`   // names of headers, by the parameters that get their values
 	Wait      int64             `json:"wait"`      // how long the answer waits for the result, ms

@@ -43,7 +43,8 @@ type Cache struct {
 	Version   *string         `json:"version"`
 }
 
-// Defer says by which arguments later submissions take the place of earlier ones. Params is true or a list of indexes.
+// Defer says by which arguments later submissions take the place of earlier ones. Params is true or
+// a list of indexes.
 type Defer struct {
 	Params json.RawMessage `json:"params"`
 }
@@ -51,7 +52,7 @@ type Defer struct {
 // Limits are the resource limits of each process of an execution. 0 means no limit.
 type Limits struct {
 	Memory int64 `json:"memory,omitempty"` // bytes
-	CPU    int64 `json:"cpu,omitempty"`    // seconds of processor time
+	CPU    int64 `json:"cpu,omitempty"`    // seconds of CPU time
 	Files  int64 `json:"files,omitempty"`  // open files
 }
 
@@ -92,11 +93,14 @@ type WorkflowSummary struct {
 	Module      string `json:"module"`
 	Target      string `json:"target"`
 	Description string `json:"description,omitempty"` // the first line of its docstring
-	// Runs are the latest 30 of the newest 100,000 archived ones and of those in memory, the newest first.
+	// Runs are the latest 30 of the newest 100,000 archived ones and of those in memory, the newest
+	// first.
 	Runs []LatestRun `json:"runs"`
-	// Success is the part of these runs that completed, of those that completed or failed; null if there is none.
+	// Success is the part of these runs that completed, of those that completed or failed; null if
+	// there is none.
 	Success *float64 `json:"success"`
-	// MedianMs is the median duration of those that completed, without the time in which they waited; null if there is none.
+	// MedianMs is the median duration of those that completed, without the time in which they
+	// waited; null if there is none.
 	MedianMs *int64 `json:"medianMs"`
 }
 

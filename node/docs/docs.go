@@ -1,4 +1,5 @@
-// Package docs is the documentation: Markdown that people read in the repository, and that every node serves as pages.
+// Package docs contains the documentation: Markdown files that are readable in the repository and
+// that every node serves as HTML pages.
 package docs
 
 import (
@@ -21,7 +22,8 @@ import (
 //go:embed *.md docs.css openapi.json
 var files embed.FS
 
-// index is the table of contents. Each list below one of its headings is a part of the navigation, and what it links to is a page.
+// index is the table of contents. Each list under one of its headings is a part of the navigation,
+// and each link in it is a page.
 const index = "index"
 
 // part is a part of the navigation.
@@ -32,17 +34,17 @@ type part struct {
 
 type link struct{ Name, Title, summary string }
 
-// page is one document as HTML. Name is its file without .md.
+// page is one document rendered as HTML. Name is its file name without .md.
 type page struct {
 	Name, Title    string
 	Body           template.HTML
-	Headings       []link // those of the second level
+	Headings       []link // second-level headings
 	Parts          []part
 	Previous, Next *link
-	Search         answer // on the page of a search, which has no body
+	Search         searchResponse // set on the search page, which has no body
 }
 
-// It has the look of the node's page, whose style it uses.
+// layout matches the appearance of the web UI, whose style sheet it uses.
 var layout = template.Must(template.New("page").Parse(`<!doctype html>
 <html lang="en">
 <head>
@@ -80,8 +82,8 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 <p>{{range .Excerpt}}{{if .Marked}}<mark>{{.Text}}</mark>{{else}}{{.Text}}{{end}}{{end}}</p></li>{{end}}
 </ol>{{end}}</article>{{end}}`))
 
-// Handler serves the table of contents at /docs/, each page at /docs/NAME, the search at /docs/search?q=WORDS, and the description of the
-// HTTP interface for programs at /openapi.json.
+// Handler serves the table of contents at /docs/, each page at /docs/NAME, the search at
+// /docs/search?q=WORDS, and the machine-readable description of the HTTP API at /openapi.json.
 func Handler() http.Handler {
 	markdown := goldmark.New(
 		goldmark.WithExtensions(extension.Linkify, extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
@@ -97,7 +99,7 @@ func Handler() http.Handler {
 		pages = append(pages, part.Pages...)
 	}
 	for i, l := range pages {
-		html := sync.OnceValue(func() []byte { // many nodes are never asked
+		html := sync.OnceValue(func() []byte { // lazy, because many nodes never serve it
 			p := render(markdown, l.Name)
 			p.Parts = parts
 			if i > 1 {
@@ -114,7 +116,7 @@ func Handler() http.Handler {
 		}
 		mux.HandleFunc("GET "+where, send("text/html; charset=utf-8", html))
 	}
-	all := sync.OnceValue(func() *catalogue { return newCatalogue(sections(markdown, parts)) })
+	all := sync.OnceValue(func() *searchIndex { return newSearchIndex(sections(markdown, parts)) })
 	mux.HandleFunc("GET /docs/search", func(w http.ResponseWriter, r *http.Request) {
 		p := page{Title: "Search", Parts: parts, Search: all().search(r.URL.Query().Get("q"))}
 		send("text/html; charset=utf-8", p.html)(w, r)
@@ -131,7 +133,7 @@ func (p page) html() []byte {
 func send(kind string, content func() []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", kind)
-		_, _ = w.Write(content()) // a client that has gone
+		_, _ = w.Write(content()) // fails only if the client has disconnected
 	}
 }
 
@@ -156,7 +158,7 @@ func contents(markdown goldmark.Markdown) (parts []part) {
 	return parts
 }
 
-// summary is what follows the colon in the line of the table of contents that has the link.
+// summary returns the text after the colon in the table of contents line that contains the link.
 func summary(l *ast.Link, source []byte) string {
 	_, after, _ := strings.Cut(plain(l.Parent(), source), ": ")
 	return after
@@ -194,7 +196,7 @@ func render(markdown goldmark.Markdown, name string) page {
 	return p
 }
 
-// sections cuts all pages at their headings.
+// sections splits all pages at their headings.
 func sections(markdown goldmark.Markdown, parts []part) (all []section) {
 	for _, part := range parts {
 		for _, l := range part.Pages {
@@ -215,7 +217,7 @@ func sections(markdown goldmark.Markdown, parts []part) (all []section) {
 	return all
 }
 
-// plain is the text of a node without its marks, in one line.
+// plain returns the text of a node without markup, on one line.
 func plain(n ast.Node, source []byte) string {
 	var out strings.Builder
 	must(ast.Walk(n, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
@@ -251,7 +253,7 @@ func read(name string) []byte {
 	return content
 }
 
-// must is for errors that cannot be, because the documents are part of the program.
+// must panics on errors that cannot occur, because the documents are embedded in the program.
 func must(err error) {
 	if err != nil {
 		panic(err)

@@ -18,7 +18,8 @@ func get(handler http.Handler, path string) *httptest.ResponseRecorder {
 // forDevelopers are documents that link to the code, and are not served.
 var forDevelopers = map[string]bool{"architecture": true}
 
-// Every document is listed in index.md, looks like a page, and its links lead to pages and headings that are there.
+// Every document is listed in index.md, looks like a page, and its links lead to pages and headings
+// that are there.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
@@ -81,7 +82,8 @@ func TestColours(t *testing.T) {
 	}
 }
 
-// What stands before the first heading of a part, a list in a list and a link in a sentence are no pages of the navigation.
+// What stands before the first heading of a part, a list in a list and a link in a sentence are no
+// pages of the navigation.
 func TestNavigation(t *testing.T) {
 	t.Parallel()
 	body := get(Handler(), "/docs/python").Body.String()

@@ -14,36 +14,37 @@ import (
 )
 
 const (
-	longestQuery = 200 // bytes: the search needs no token, so its cost has a limit
-	mostResults  = 30
+	maxQueryLen  = 200 // bytes; search needs no token, so its cost is limited
+	maxResults   = 30
 	excerptWords = 36
 )
 
-// words are runs of letters and digits, so that "process" also finds reuse_process, and "dir" finds --data-dir.
+// words matches runs of letters and digits, so that "process" also finds reuse_process, and "dir"
+// finds --data-dir.
 var words = regexp.MustCompile(`[\pL\pN]+`)
 
-// section is the text from one heading to the next. It is what a search finds.
+// section is the text from one heading to the next. It is the unit of search results.
 type section struct {
 	Page, Heading string // Heading is empty for the text below the title of the page
 	Address       string
 	text          string
-	summary       string // what the table of contents says of the page, for its first section
-	reference     bool   // it was written from the code; guides come first if they fit as well
+	summary       string // the page's summary in the table of contents; first section only
+	reference     bool   // generated from the code; guides rank higher on an equal match
 }
 
-// catalogue finds sections by their words. It ranks them with BM25.
-type catalogue struct {
+// searchIndex finds sections by their words and ranks them with BM25.
+type searchIndex struct {
 	sections []section
 	lengths  []float64                  // of each section, where 1 is the average
 	counts   map[string]map[int]float64 // by stem and section; words of headings count several times
-	stems    map[string]string          // of all words of the documentation
-	known    []string                   // these words, the commonest first
+	stems    map[string]string          // maps every word of the documentation to its stem
+	known    []string                   // those words, most frequent first
 }
 
-// answer is what the page of a search shows.
-type answer struct {
+// searchResponse is the content of the search page.
+type searchResponse struct {
 	Query     string
-	Corrected string // the query with the words that were probably meant, if it has unknown ones
+	Corrected string // the query with unknown words corrected, if it has any
 	Partial   bool   // no section has all words
 	Total     int
 	Results   []result
@@ -60,8 +61,8 @@ type piece struct {
 	Marked bool
 }
 
-func newCatalogue(sections []section) *catalogue {
-	c := &catalogue{sections: sections, counts: map[string]map[int]float64{}, stems: map[string]string{}}
+func newSearchIndex(sections []section) *searchIndex {
+	c := &searchIndex{sections: sections, counts: map[string]map[int]float64{}, stems: map[string]string{}}
 	total := 0.0
 	for i, s := range sections {
 		length := c.add(i, s.text, 1)
@@ -80,8 +81,8 @@ func newCatalogue(sections []section) *catalogue {
 	return c
 }
 
-// add counts the words of a text for a section, and says how many there are.
-func (c *catalogue) add(section int, text string, weight float64) float64 {
+// add indexes the words of text for a section and returns their number.
+func (c *searchIndex) add(section int, text string, weight float64) float64 {
 	all := words.FindAllString(strings.ToLower(text), -1)
 	for _, word := range all {
 		if c.stems[word] == "" {
@@ -96,39 +97,41 @@ func (c *catalogue) add(section int, text string, weight float64) float64 {
 	return float64(len(all))
 }
 
-// search finds the sections that have all words of a query, or else as many of them as any section has.
-func (c *catalogue) search(query string) answer {
-	query = strings.Join(strings.Fields(strings.ToValidUTF8(query[:min(len(query), longestQuery)], "")), " ")
-	a := answer{Query: query}
-	phrase := words.ReplaceAllStringFunc(strings.ToLower(query), c.meant)
+// search finds the sections that contain all words of a query, or else as many of them as any
+// section does.
+func (c *searchIndex) search(query string) searchResponse {
+	query = strings.Join(strings.Fields(strings.ToValidUTF8(query[:min(len(query), maxQueryLen)], "")), " ")
+	a := searchResponse{Query: query}
+	phrase := words.ReplaceAllStringFunc(strings.ToLower(query), c.correct)
 	if phrase != strings.ToLower(query) {
 		a.Corrected = phrase
 	}
-	stems := wanted(phrase)
+	stems := queryStems(phrase)
 	scores, matched := map[int]float64{}, map[int]int{}
-	most := 0
+	maxMatched := 0
 	for _, stem := range stems {
 		rarity := math.Log(1 + float64(len(c.sections))/float64(1+len(c.counts[stem])))
 		for i, count := range c.counts[stem] {
 			scores[i] += rarity * count / (count + 1 + c.lengths[i])
 			matched[i]++
-			most = max(most, matched[i])
+			maxMatched = max(maxMatched, matched[i])
 		}
 	}
-	maps.DeleteFunc(scores, func(i int, _ float64) bool { return matched[i] < most })
+	maps.DeleteFunc(scores, func(i int, _ float64) bool { return matched[i] < maxMatched })
 	for i := range scores {
-		scores[i] *= c.sections[i].advantage(phrase, stems)
+		scores[i] *= c.sections[i].boost(phrase, stems)
 	}
 	ranked := slices.SortedFunc(maps.Keys(scores), func(i, j int) int { return cmp.Or(cmp.Compare(scores[j], scores[i]), i-j) })
-	a.Partial, a.Total = most < len(stems), len(ranked)
-	for _, i := range ranked[:min(len(ranked), mostResults)] {
+	a.Partial, a.Total = maxMatched < len(stems), len(ranked)
+	for _, i := range ranked[:min(len(ranked), maxResults)] {
 		a.Results = append(a.Results, result{c.sections[i], c.excerpt(c.sections[i].text, stems)})
 	}
 	return a
 }
 
-// meant replaces a word that the documentation does not have by the commonest one that begins with it, or by one that is spelt nearly the same.
-func (c *catalogue) meant(word string) string {
+// correct replaces a word that is not in the documentation with the most frequent word that it is a
+// prefix of, or with a similarly spelled one.
+func (c *searchIndex) correct(word string) string {
 	if c.counts[english.Stem(word, true)] != nil || english.IsStopWord(word) || len(word) < 4 {
 		return word
 	}
@@ -138,11 +141,12 @@ func (c *catalogue) meant(word string) string {
 	return cmp.Or(suggest.Closest(word, c.known), word)
 }
 
-// wanted are the stems of a query. Words such as "how" and "the" count only if it has no others.
-func wanted(query string) (stems []string) {
+// queryStems returns the stems of a query. Stop words such as "how" and "the" are used only if
+// there are no others.
+func queryStems(query string) (stems []string) {
 	all := words.FindAllString(query, -1)
-	if telling := slices.DeleteFunc(slices.Clone(all), english.IsStopWord); len(telling) > 0 {
-		all = telling
+	if significant := slices.DeleteFunc(slices.Clone(all), english.IsStopWord); len(significant) > 0 {
+		all = significant
 	}
 	for _, word := range all {
 		stems = append(stems, english.Stem(word, true))
@@ -151,16 +155,17 @@ func wanted(query string) (stems []string) {
 	return slices.Compact(stems)
 }
 
-// advantage is the factor for what the single words do not show: the section or its page is called like the query, or has it as it was typed.
-func (s section) advantage(phrase string, stems []string) float64 {
+// boost returns a score multiplier for what individual words do not capture: the title of the
+// section or its page matches the query, or the section contains the query verbatim.
+func (s section) boost(phrase string, stems []string) float64 {
 	factor := 1.0
 	heading := strings.ToLower(cmp.Or(s.Heading, s.Page))
 	switch name := strings.Trim(phrase, `-=@()"`); {
-	case slices.Equal(wanted(strings.TrimPrefix(heading, "coflux ")), stems):
+	case slices.Equal(queryStems(strings.TrimPrefix(heading, "coflux ")), stems):
 		if factor = 2; strings.HasPrefix(heading, "coflux ") { // the query is the name of a command
 			factor = 3
 		}
-	case s.Heading == "" && len(stems) == 1 && slices.Contains(wanted(heading), stems[0]):
+	case s.Heading == "" && len(stems) == 1 && slices.Contains(queryStems(heading), stems[0]):
 		factor = 1.5
 	case words.FindString(name) != name && strings.Contains(heading+" "+strings.ToLower(s.text), name):
 		factor = 1.5
@@ -171,14 +176,14 @@ func (s section) advantage(phrase string, stems []string) float64 {
 	return factor
 }
 
-// excerpt is the first passage of a text that has as many of the stems as any other.
-func (c *catalogue) excerpt(text string, stems []string) (pieces []piece) {
-	places := words.FindAllStringIndex(text, -1)
-	found := make([]int, len(places)) // for each word, its place among the stems, or -1
-	for i, p := range places {
+// excerpt returns the first passage of text that contains the most stems.
+func (c *searchIndex) excerpt(text string, stems []string) (pieces []piece) {
+	spans := words.FindAllStringIndex(text, -1)
+	found := make([]int, len(spans)) // for each word, its index in stems, or -1
+	for i, p := range spans {
 		found[i] = slices.Index(stems, c.stems[strings.ToLower(text[p[0]:p[1]])])
 	}
-	first, most := 0, 0
+	first, maxMatched := 0, 0
 	for i := range found {
 		if found[i] < 0 {
 			continue
@@ -189,23 +194,23 @@ func (c *catalogue) excerpt(text string, stems []string) (pieces []piece) {
 				kinds[stem] = true
 			}
 		}
-		if len(kinds) > most {
-			first, most = start, len(kinds)
+		if len(kinds) > maxMatched {
+			first, maxMatched = start, len(kinds)
 		}
 	}
-	at, last := 0, min(len(places), first+excerptWords)
+	at, last := 0, min(len(spans), first+excerptWords)
 	if first > 0 {
-		at = strings.LastIndexByte(text[:places[first][0]], ' ') + 1
+		at = strings.LastIndexByte(text[:spans[first][0]], ' ') + 1
 		pieces = append(pieces, piece{Text: "… "})
 	}
 	for i := first; i < last; i++ {
-		if p := places[i]; found[i] >= 0 {
+		if p := spans[i]; found[i] >= 0 {
 			pieces = append(pieces, piece{Text: text[at:p[0]]}, piece{text[p[0]:p[1]], true})
 			at = p[1]
 		}
 	}
-	if last < len(places) {
-		return append(pieces, piece{Text: text[at:places[last-1][1]] + " …"})
+	if last < len(spans) {
+		return append(pieces, piece{Text: text[at:spans[last-1][1]] + " …"})
 	}
 	return append(pieces, piece{Text: text[at:]})
 }

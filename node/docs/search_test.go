@@ -11,7 +11,8 @@ import (
 
 var resultLinks = regexp.MustCompile(`<li><a href="([^"]*)">.*</a>\n<p>`)
 
-// What people look for is among the first three results, and every result leads to a heading that is there.
+// What people look for is among the first three results, and every result leads to a heading that
+// is there.
 func TestSearchFinds(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
@@ -65,7 +66,7 @@ func TestSearchPage(t *testing.T) {
 func TestExcerpt(t *testing.T) {
 	t.Parallel()
 	filler := strings.Repeat("x ", 50)
-	c := newCatalogue([]section{{Page: "P", text: "A lease. " + filler + "Leases (and Über-nodes) end. " + filler + "z."}, {Page: "Q", text: "One short lease."}, {Page: "Lease"}})
+	c := newSearchIndex([]section{{Page: "P", text: "A lease. " + filler + "Leases (and Über-nodes) end. " + filler + "z."}, {Page: "Q", text: "One short lease."}, {Page: "Lease"}})
 	for query, want := range map[string]string{
 		"lease node": "… " + filler[:24] + "[Leases] (and Über-[nodes]) end. " + filler[:38] + "…",
 		"short":      "One [short] lease.",

@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// agents is what a leader knows of its agents beyond the state. It is built from one Hello of each agent, and ends with the leadership.
+// agents is the leader's in-memory information about its agents, beyond the replicated state. It is
+// built from each agent's Hello and is discarded when the leadership ends.
 type agents struct {
 	l       *leader
 	started time.Duration
@@ -19,39 +20,43 @@ type agents struct {
 	mu     sync.Mutex // guards all below and the fields of conns
 	closed bool
 	conns  map[string]*agentConn // by session; the latest connection of each
-	// renewals are the times at which sessions were last heard of; the leader's start for those not in it.
+	// renewals holds the time of the last contact with each session. For sessions not in it, the
+	// leader's start counts.
 	renewals map[string]time.Duration
-	// losing counts, by session, the leases that have run out and whose end is being decided: until then the session is not
-	// renewed.
-	losing map[string]int
-	// waiters are the waits for each execution or input.
+	// expiring counts, by session, the expired leases whose end is being decided. The session is
+	// not renewed until then.
+	expiring map[string]int
+	// waiters holds the waits for each execution or input.
 	waiters map[string]map[waiter]bool
-	// wants are what the readers of sessions want of streams; owed are streams whose writers have to be told.
+	// wants holds the stream items that each session's readers need next. owed holds the streams
+	// whose writers have yet to be notified.
 	wants wire.Wants[string]
 	owed  map[string]bool
 
-	// unread says since when the streams of executions have had no reader. endUnread alone uses it.
+	// unread records since when each execution's streams have had no reader. Only endUnread uses
+	// it.
 	unread map[state.ExecutionID]time.Duration
-	// visits are the streams that clients have read lately, with the time of the last request. mu guards it.
-	visits map[string]time.Duration
+	// clientReads maps the streams that clients have read recently to the time of the last request.
+	// mu guards it.
+	clientReads map[string]time.Duration
 }
 
-// agentConn is the open connection of one agent that has listed what it holds.
+// agentConn is the open connection of an agent that has listed its executions.
 type agentConn struct {
 	session   string
 	workspace string
 	conn      wire.Conn
 	serves    map[state.Class]bool
-	// held are the executions given to the agent whose processes are not known to be gone.
+	// held contains the executions assigned to the agent whose processes may still be alive.
 	held    map[string]*heldExecution
-	running int // of held, not blocked
-	roots   int // of held, roots
+	running int // held executions that are not blocked
+	roots   int // held executions that are roots
 }
 
 type heldExecution struct {
 	root    bool
 	blocked bool               // in a wait, using no slot
-	waits   map[int64][]string // by number: what each wait of it is for
+	waits   map[int64][]string // the handles of each wait, by wait number
 }
 
 // waiter is one wait of an execution.
@@ -62,10 +67,10 @@ type waiter struct {
 
 func newAgents(l *leader) *agents {
 	return &agents{l: l, started: l.Awake(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
-		losing: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Wants[string]{}, owed: map[string]bool{}, visits: map[string]time.Duration{}}
+		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Wants[string]{}, owed: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 
-// close cuts all connections.
+// close closes all connections.
 func (a *agents) close() {
 	a.mu.Lock()
 	a.closed = true
@@ -77,8 +82,8 @@ func (a *agents) close() {
 	}
 }
 
-// TellValuesKeys sends all agents the keys of values, which have changed.
-func (a *agents) TellValuesKeys() {
+// SendValuesKeys sends the changed value encryption keys to all agents.
+func (a *agents) SendValuesKeys() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, k := range a.conns {
@@ -86,7 +91,7 @@ func (a *agents) TellValuesKeys() {
 	}
 }
 
-// Soft gives the scheduler its view of the reachable agents.
+// Soft returns the scheduler's view of the reachable agents.
 func (a *agents) Soft() scheduler.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -98,14 +103,15 @@ func (a *agents) Soft() scheduler.Soft {
 		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.serves}
 	}
 	for range a.l.Store.View().AllTriggers() {
-		soft.Visibility = a.l.looks.visibility
+		soft.Visibility = a.l.poller.visibility
 		break
 	}
 	return soft
 }
 
-// holds tells whether an agent may still hold an execution. The scheduler asks about agents that were reachable when its turn began. If the connection
-// has broken since, the processes may live on, so the answer is yes. From the next turn on, the silence of the session decides.
+// holds reports whether an agent may still hold an execution. The scheduler calls it for agents
+// that were reachable when its turn began. If the connection has broken since, the processes may
+// still be alive, so it returns true. From the next turn on, the session's silence decides.
 func (a *agents) holds(session, execution string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -113,15 +119,16 @@ func (a *agents) holds(session, execution string) bool {
 	return k == nil || k.held[execution] != nil
 }
 
-// attach makes a connection that of its session, and reconciles both sides (node/RULES.md 2 and 3). Executions that the agent does not know are sent
-// again, and those that it holds in vain are aborted. attach returns false if the leadership is over, or if the session was lost after it was admitted,
-// because the loss was only sent to the connections of that time.
+// attach makes s the session's connection and reconciles both sides (node/RULES.md 2 and 3).
+// Executions that the agent lacks are resent, and those that it should no longer hold are aborted.
+// attach returns false if the leadership has ended, or if the session was lost after it was
+// admitted, because the loss was sent only to the connections that existed then.
 func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) bool {
 	id := hello.Open.Session
 	var old *agentConn
 	defer func() {
 		if old != nil {
-			old.conn.Cut() // takes its time, so not under the lock
+			old.conn.Cut() // may be slow, so not under the lock
 		}
 	}()
 	a.mu.Lock()
@@ -155,24 +162,25 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		if !slices.Contains(hello.Ended, name) {
 			k.hold(name, false)
 		}
-		if endsItself(view, id, name) {
+		if mayKeepRunning(view, id, name) {
 			continue
 		}
 		s.Send(&wire.Frame{Abort: &wire.Abort{Execution: name}})
 	}
 	a.conns[id] = k
-	a.readsLocked(view, id, hello.Wants)
+	a.replaceWantsLocked(view, id, hello.Wants)
 	return true
 }
 
-// endsItself tells whether an execution has returned its value and may still have something to do, such as writing streams. Cancelling ends all of them.
-func endsItself(view *state.View, session, execution string) bool {
+// mayKeepRunning reports whether an execution has returned its value and may still have work to do,
+// such as writing streams. Cancellation ends all such executions.
+func mayKeepRunning(view *state.View, session, execution string) bool {
 	id, _ := state.ParseExecutionID(execution)
 	e := view.Execution(id)
 	if e == nil || e.Session != session || e.Result == nil || e.Result.Type != state.ResultValue {
 		return false
 	}
-	cancelled := false // while the agent was not connected, so it has not heard of it
+	cancelled := false // while the agent was disconnected, so it was not notified
 	for s := range view.StreamsOf(id.StepID()) {
 		if s.Attempt == e.Attempt && s.Ending == nil {
 			return true
@@ -182,7 +190,7 @@ func endsItself(view *state.View, session, execution string) bool {
 	return !cancelled
 }
 
-// detach forgets a connection that has ended.
+// detach removes a closed connection.
 func (a *agents) detach(session string, s wire.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -193,12 +201,12 @@ func (a *agents) detach(session string, s wire.Conn) {
 
 func (a *agents) dropLocked(k *agentConn) {
 	for name, e := range k.held {
-		a.unwaitAllLocked(k, name, e)
+		a.removeAllWaitsLocked(k, name, e)
 	}
 	delete(a.conns, k.session)
 }
 
-// update takes over the targets that a session now declares.
+// update refreshes the targets that a session declares.
 func (a *agents) update(session string) {
 	serves := servesOf(a.l.Store.View().Session(session))
 	a.mu.Lock()
@@ -230,7 +238,7 @@ func (k *agentConn) hold(execution string, root bool) {
 	}
 }
 
-// terminated frees the slots of executions whose processes have ended.
+// terminated frees the slots of executions whose processes have exited.
 func (a *agents) terminated(session string, executions []string) {
 	a.mu.Lock()
 	k := a.conns[session]
@@ -246,7 +254,7 @@ func (a *agents) terminated(session string, executions []string) {
 			if e.root {
 				k.roots--
 			}
-			a.unwaitAllLocked(k, name, e)
+			a.removeAllWaitsLocked(k, name, e)
 			delete(k.held, name)
 		}
 	}
@@ -254,9 +262,9 @@ func (a *agents) terminated(session string, executions []string) {
 	a.l.kick()
 }
 
-// unwaitLocked ends one wait for all its handles, because it was answered or withdrawn. Otherwise another of its handles could end a later wait of the
-// execution. mu is held.
-func (a *agents) unwaitLocked(w waiter, e *heldExecution) {
+// removeWaitLocked ends an answered or withdrawn wait for all its handles. Otherwise another of its
+// handles could end a later wait of the execution. The caller must hold mu.
+func (a *agents) removeWaitLocked(w waiter, e *heldExecution) {
 	for _, on := range e.waits[w.number] {
 		delete(a.waiters[on], w)
 		if len(a.waiters[on]) == 0 {
@@ -266,17 +274,17 @@ func (a *agents) unwaitLocked(w waiter, e *heldExecution) {
 	delete(e.waits, w.number)
 }
 
-func (a *agents) unwaitAllLocked(k *agentConn, execution string, e *heldExecution) {
+func (a *agents) removeAllWaitsLocked(k *agentConn, execution string, e *heldExecution) {
 	for number := range e.waits {
-		a.unwaitLocked(waiter{k.session, execution, number}, e)
+		a.removeWaitLocked(waiter{k.session, execution, number}, e)
 	}
 }
 
-// selects answers a wait from the applied state, or registers it and looks once more (node/RULES.md 7). A waiting execution uses no slot (node/RULES.md
-// 1).
-func (a *agents) selects(session string, q *wire.Select) {
+// handleSelect answers a wait from the applied state, or registers it and checks again
+// (node/RULES.md 7). A waiting execution uses no slot (node/RULES.md 1).
+func (a *agents) handleSelect(session string, q *wire.Select) {
 	if run := a.archivedFor(session, q); run != "" {
-		a.l.Archiver.Restore(run, func(err error) { a.selectsAgain(session, q, run, err) })
+		a.l.Archiver.Restore(run, func(err error) { a.selectAfterRestore(session, q, run, err) })
 		return
 	}
 	a.mu.Lock()
@@ -285,10 +293,10 @@ func (a *agents) selects(session string, q *wire.Select) {
 		a.mu.Unlock()
 		return
 	}
-	if q.Poll { // the end of the answer, whatever was found
+	if q.Poll { // terminates the answer, whatever was found
 		k.conn.Send(&wire.Frame{Nothing: &wire.Nothing{Execution: q.Execution, Number: q.Number}})
 		a.mu.Unlock()
-		a.l.note(session, q)
+		a.l.recordDependencies(session, q)
 		return
 	}
 	if e := k.held[q.Execution]; e != nil {
@@ -304,18 +312,19 @@ func (a *agents) selects(session string, q *wire.Select) {
 			}
 			a.waiters[on][w] = true
 		}
-		if a.answerLocked(k, q) { // it came in between
-			a.goesOnLocked(k, w)
+		if a.answerLocked(k, q) { // the outcome arrived in the meantime
+			a.resumeLocked(k, w)
 		}
 	}
 	a.mu.Unlock()
 	a.l.kick()
-	a.l.note(session, q)
+	a.l.recordDependencies(session, q)
 }
 
-// note records the dependencies with the next entry. No answer is needed. Of a poll, only inputs are recorded, because people see an input once an
-// execution has asked for it.
-func (l *leader) note(session string, q *wire.Select) {
+// recordDependencies records a wait's dependencies in the next entry, without waiting for the
+// answer. For a poll, only inputs are recorded, because users see an input once an execution has
+// requested it.
+func (l *leader) recordDependencies(session string, q *wire.Select) {
 	var fresh []string
 	view := l.Store.View()
 	for _, on := range q.Handles {
@@ -327,13 +336,14 @@ func (l *leader) note(session string, q *wire.Select) {
 	if q.Stream != "" && !view.HasDependency(q.Execution, q.Stream) {
 		fresh = append(fresh, q.Stream)
 	}
-	for some := range slices.Chunk(fresh, wire.HandlesPerRequest) {
-		r := &scheduler.AddDependency{Session: session, Execution: q.Execution, On: some}
+	for chunk := range slices.Chunk(fresh, wire.HandlesPerRequest) {
+		r := &scheduler.AddDependency{Session: session, Execution: q.Execution, On: chunk}
 		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 	}
 }
 
-// answerLocked sends the outcomes of those handles that are final; false when none is. mu is held.
+// answerLocked sends the outcomes of the handles that are final, and reports whether there were
+// any. The caller must hold mu.
 func (a *agents) answerLocked(k *agentConn, q *wire.Select) (any bool) {
 	view := a.l.Store.View()
 	for _, name := range q.Handles {
@@ -345,7 +355,8 @@ func (a *agents) answerLocked(k *agentConn, q *wire.Select) (any bool) {
 	return any
 }
 
-// outcomeOf an execution or input as seen from a workspace; nil while there is none.
+// outcomeOf returns the outcome of an execution or input as seen from a workspace, or nil if there
+// is none yet.
 func outcomeOf(view *state.View, workspace, name string) *wire.Outcome {
 	if _, ok := state.ParseInputID(name); ok {
 		in := scheduler.VisibleInput(view, workspace, name)
@@ -372,25 +383,26 @@ func (a *agents) unblock(session string, u *wire.Unblock) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if k := a.conns[session]; k != nil {
-		a.goesOnLocked(k, waiter{session, u.Execution, u.Number})
+		a.resumeLocked(k, waiter{session, u.Execution, u.Number})
 	}
 }
 
-// goesOnLocked ends a wait. After the last one, the execution uses a slot again. While another of its threads waits, it uses none: the leader cannot
-// know whether the first thread has more to do, and what the other one waits for may need the slot. mu is held.
-func (a *agents) goesOnLocked(k *agentConn, w waiter) {
+// resumeLocked ends a wait. After its last wait, the execution uses a slot again. While another of
+// its threads is waiting, it uses none: the leader cannot determine whether the first thread has
+// more to do, and what the other one is waiting for may need the slot. The caller must hold mu.
+func (a *agents) resumeLocked(k *agentConn, w waiter) {
 	e := k.held[w.execution]
 	if e == nil {
 		return
 	}
-	a.unwaitLocked(w, e)
+	a.removeWaitLocked(w, e)
 	if e.blocked && len(e.waits) == 0 {
 		e.blocked = false
 		k.running++
 	}
 }
 
-// Conn gives the connection of a session, nil if there is none.
+// Conn returns a session's connection, or nil if there is none.
 func (a *agents) Conn(session string) wire.Conn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -400,7 +412,7 @@ func (a *agents) Conn(session string) wire.Conn {
 	return nil
 }
 
-// Quiet tells whether so many agents are connected and use nothing.
+// Quiet reports whether exactly the given number of agents are connected and all are idle.
 func (a *agents) Quiet(agents int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -6,8 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// tell sends agents the events of a committed entry. It never blocks: connections have queues, and are cut when these are full.
-func (a *agents) tell(events []scheduler.Event) {
+// sendEvents sends the events of a committed entry to the agents. It never blocks: connections have
+// queues, and are closed when those are full.
+func (a *agents) sendEvents(events []scheduler.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -30,7 +31,7 @@ func (a *agents) tell(events []scheduler.Event) {
 				a.dropLocked(k)
 			}
 			delete(a.renewals, e.Session)
-			a.leavesLocked(view, e.Session)
+			a.removeReadersLocked(view, e.Session)
 		case scheduler.EventResponded:
 			if in := view.Input(e.Input); in != nil && in.Response != nil {
 				a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response})
@@ -44,14 +45,15 @@ func (a *agents) tell(events []scheduler.Event) {
 func (a *agents) assignedLocked(view *state.View, e scheduler.Event) {
 	k, execution := a.conns[e.Session], view.Execution(e.Execution)
 	if k == nil || execution == nil || execution.Result != nil {
-		return // reconciled when the agent comes back
+		return // reconciled when the agent reconnects
 	}
 	k.hold(e.Execution.String(), execution.Tier == state.TierRoot)
 	k.conn.Send(a.assign(view, execution))
-	a.l.Trace.At(e.Execution.String(), "assign_sent")
+	a.l.Trace.Record(e.Execution.String(), "assign_sent")
 }
 
-// assign gives an execution to its agent, with the secrets that it asks for.
+// assign returns the frame that assigns an execution to its agent, including the secrets that it
+// requests.
 func (a *agents) assign(view *state.View, e *state.Execution) *wire.Frame {
 	f := AssignFrame(view, e)
 	f.Assign.Secrets = a.l.secretsFor(view, e)
@@ -74,8 +76,9 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	return &wire.Frame{Assign: a}
 }
 
-// finishedLocked sends the outcome of an execution to those that wait for it or for an attempt that it follows from. It also sends it to the agent that
-// runs the parent, because most later waits are then answered without leaving the node. A failure that another attempt follows is not sent.
+// finishedLocked sends an execution's outcome to the agents that wait for it or for an attempt that
+// it follows from. It also sends it to the agent that runs the parent, so that most later waits are
+// answered without leaving the node. A failure that is followed by another attempt is not sent.
 func (a *agents) finishedLocked(view *state.View, id state.ExecutionID) {
 	result := scheduler.Outcome(view, id)
 	if result == nil {
@@ -83,39 +86,41 @@ func (a *agents) finishedLocked(view *state.View, id state.ExecutionID) {
 	}
 	for e := range scheduler.Chain(view, id) {
 		name := e.ID().String()
-		told := a.resolveLocked(&wire.Outcome{Execution: name, Result: result})
+		notified := a.resolveLocked(&wire.Outcome{Execution: name, Result: result})
 		if e.Attempt > 1 {
-			continue // its parent knows the first attempt, and asks for another where it was given one
+			continue // the parent has the first attempt, and requests any other that it was given
 		}
-		if session := parentSession(view, e.ID()); session != "" && !told[session] {
+		if session := parentSession(view, e.ID()); session != "" && !notified[session] {
 			if k := a.conns[session]; k != nil {
 				k.conn.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: name, Result: result}})
 			}
 		}
-		a.l.Trace.At(name, "outcome_sent")
+		a.l.Trace.Record(name, "outcome_sent")
 	}
 }
 
-// resolveLocked ends the waits for an execution or input, and gives the sessions that it has informed.
-func (a *agents) resolveLocked(o *wire.Outcome) (told map[string]bool) {
-	told = map[string]bool{}
+// resolveLocked ends the waits for an execution or input, and returns the sessions that it
+// notified.
+func (a *agents) resolveLocked(o *wire.Outcome) (notified map[string]bool) {
+	notified = map[string]bool{}
 	frame, name := &wire.Frame{Outcome: o}, o.Execution
 	for w := range a.waiters[name] {
 		k := a.conns[w.session]
 		if k == nil {
 			continue
 		}
-		a.goesOnLocked(k, w)
-		if !told[w.session] {
-			told[w.session] = true
+		a.resumeLocked(k, w)
+		if !notified[w.session] {
+			notified[w.session] = true
 			k.conn.Send(frame)
 		}
 	}
 	delete(a.waiters, name)
-	return told
+	return notified
 }
 
-// parentSession is the session that runs the execution's caller, "" if the caller does not run.
+// parentSession returns the session that runs the execution's caller, or "" if the caller is not
+// running.
 func parentSession(view *state.View, id state.ExecutionID) string {
 	s := view.Step(id.StepID())
 	if s == nil {

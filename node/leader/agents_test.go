@@ -16,8 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// An execution of two threads waits for two children. While one thread still waits, the execution takes no slot. With a single slot, the second child
-// could otherwise never run.
+// An execution of two threads waits for two children. While one thread still waits, the execution
+// takes no slot. With a single slot, the second child could otherwise never run.
 func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot,
@@ -31,8 +31,8 @@ func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
 		t.Fatal("not attached")
 	}
 	running := func() int { return h.Soft().Sessions["S1"].Running }
-	h.selects("S1", &wire.Select{Execution: "R:1:1", Number: 1, Handles: []string{"R:2:1"}})
-	h.selects("S1", &wire.Select{Execution: "R:1:1", Number: 2, Handles: []string{"R:3:1"}})
+	h.handleSelect("S1", &wire.Select{Execution: "R:1:1", Number: 1, Handles: []string{"R:2:1"}})
+	h.handleSelect("S1", &wire.Select{Execution: "R:1:1", Number: 2, Handles: []string{"R:3:1"}})
 	if running() != 0 {
 		t.Errorf("%d slots used while both threads wait", running())
 	}
@@ -46,7 +46,8 @@ func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
 	}
 }
 
-// A stream that breaks during a turn of the scheduler says nothing about the processes behind it: they may still use what is limited.
+// A stream that breaks during a turn of the scheduler says nothing about the processes behind it:
+// they may still use what is limited.
 func TestBrokenStreamReleasesNothing(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot,
@@ -64,13 +65,13 @@ func TestBrokenStreamReleasesNothing(t *testing.T) {
 	}
 }
 
-// A session that was lost between its admission and its welcome is not taken for alive: it would be renewed for ever and
-// given nothing.
+// A session that was lost between its admission and its welcome is not taken for alive: it would be
+// renewed forever and given nothing.
 func TestLostSessionIsNotAttached(t *testing.T) {
 	t.Parallel()
 	h, put := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen})
 	put(&state.Session{ID: "S1", State: state.SessionLost})
-	h.tell([]scheduler.Event{{Kind: scheduler.EventSessionLost, Session: "S1"}})
+	h.sendEvents([]scheduler.Event{{Kind: scheduler.EventSessionLost, Session: "S1"}})
 	agent, s := wire.Pipe()
 	defer agent.Cut()
 	if h.attach(helloOf("S1"), s, &wire.Welcome{}) {
@@ -87,25 +88,26 @@ func TestEndingLeasesAreNotRenewed(t *testing.T) {
 		t.Fatal("not renewed")
 	}
 	now = 10 * time.Second
-	if h.losesSilent("S1", 10*time.Second, 2) {
+	if h.beginExpiry("S1", 10*time.Second, 2) {
 		t.Error("silent before its time: an older renewal counted")
 	}
 	now = 11 * time.Second
-	if !h.losesSilent("S1", 10*time.Second, 2) {
+	if !h.beginExpiry("S1", 10*time.Second, 2) {
 		t.Fatal("never silent")
 	}
 	for range 2 {
-		if h.renewed("S1", now) || h.losesSilent("S1", 10*time.Second, 1) {
+		if h.renewed("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
 			t.Error("renewed, or ended again, while leases are being ended")
 		}
-		h.decided("S1")
+		h.expiryDecided("S1")
 	}
-	if !h.renewed("S1", now) || h.losesSilent("S1", 10*time.Second, 1) {
+	if !h.renewed("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
 		t.Error("not renewed after all")
 	}
 }
 
-// A leader that hangs takes the connection and says nothing: the agent looks elsewhere long before its lease is over.
+// A leader that hangs takes the connection and says nothing: the agent looks elsewhere long before
+// its lease is over.
 func TestDialLeavesALeaderThatHangs(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -118,15 +120,16 @@ func TestDialLeavesALeaderThatHangs(t *testing.T) {
 		s.Cut()
 		t.Fatal("connected")
 	}
-	if took := time.Since(began); took > 2*wire.Stalled {
+	if took := time.Since(began); took > 2*wire.StallTimeout {
 		t.Errorf("it took %v", took)
 	}
 }
 
-// reads attaches agents: S1 writes the stream R:1_0, the others want items of it. It gives what the writer's agent is told next, "" for nothing.
+// reads attaches agents: S1 writes the stream R:1_0, the others want items of it. It gives what the
+// writer's agent is told next, "" for nothing.
 func reads(t *testing.T, h *agents, wants map[string]int64) (told func() string) {
 	t.Helper()
-	h.started -= reportTime // it does not wait for other agents
+	h.started -= reportGracePeriod // it does not wait for other agents
 	for _, session := range slices.Sorted(maps.Keys(wants)) {
 		hello := helloOf(session)
 		hello.Wants = map[string]int64{"R:1_0": wants[session]}
@@ -185,14 +188,15 @@ func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
 	}
 	now = 20 * time.Second
 	h.renewed("S3", now)
-	h.part("S2", 10*time.Second)
-	h.part("S3", 10*time.Second)
+	h.disconnectSilent("S2", 10*time.Second)
+	h.disconnectSilent("S3", 10*time.Second)
 	if got := told(); got != "item 7" {
 		t.Errorf("told %q after the slowest reader was out of contact", got)
 	}
 }
 
-// A writer whose stream nothing reads and nothing will ends, so that its slot and limits are free again.
+// A writer whose stream nothing reads and nothing will ends, so that its slot and limits are free
+// again.
 func TestUnreadStreamsEnd(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
@@ -211,14 +215,14 @@ func TestUnreadStreamsEnd(t *testing.T) {
 	h.Wanted("S2", h.conns["S2"].conn, &wire.Wanted{Stream: "R:1_0", Item: -1})
 	h.started = now
 	look("") // a new leader may not have heard of all readers
-	now += reportTime
+	now += reportGracePeriod
 	look("over")
 	returned := *rows[len(rows)-2].(*state.Execution)
 	returned.Result = &state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(`{"type":"stream","id":"R:1_0"}`)}}
 	put(&returned)
 	h.unread = nil
 	look("")
-	now += unreadTime - 1
+	now += unreadTimeout - 1
 	look("") // a client may come
 	now++
 	look("over")

@@ -12,68 +12,71 @@ import (
 )
 
 const (
-	// alertsEvery is how often the leader looks for new notices.
-	alertsEvery = 3 * time.Second
-	// noticeFirst and noticeMax bound the pause after a notice that could not be delivered; it doubles each time.
-	noticeFirst, noticeMax = 5 * time.Second, 10 * time.Minute
-	// noticeLife is for how long the leader tries to deliver a notice.
-	noticeLife = 24 * time.Hour
+	// alertInterval is how often the leader evaluates alerts.
+	alertInterval = 3 * time.Second
+	// minDeliveryBackoff and maxDeliveryBackoff bound the delay after a failed delivery of a
+	// notification. The delay doubles each time.
+	minDeliveryBackoff, maxDeliveryBackoff = 5 * time.Second, 10 * time.Minute
+	// notificationTTL is how long the leader tries to deliver a notification.
+	notificationTTL = 24 * time.Hour
 )
 
-// lookForAlerts makes notices and delivers them. A notice is committed before it is sent, and removed afterwards. So each one arrives at least once,
-// whichever node leads, and receivers recognise a repeat by its id. In a mesh that was restored or recovered, nothing is sent until a person resumes it,
-// because the first mesh may send the same.
-func (l *leader) lookForAlerts(tries map[string]*attempt) {
+// evaluateAlerts creates notifications and delivers them. A notification is committed before it is
+// sent and removed afterwards, so each is delivered at least once, whichever node leads, and
+// receivers detect duplicates by ID. In a mesh that was restored or recovered, nothing is sent
+// until a user resumes it, because the original mesh may send the same notifications.
+func (l *leader) evaluateAlerts(deliveries map[string]*delivery) {
 	if l.Store.View().Paused() {
 		return
 	}
-	if v := l.Store.View(); some(v.Alerts()) || some(v.WishedDeskRuns()) {
-		_, _ = l.decide(l.ctx, l.seen()) // if it fails, the next look finds the same
+	if v := l.Store.View(); nonEmpty(v.Alerts()) || nonEmpty(v.MailRequestedDeskRuns()) {
+		_, _ = l.decide(l.ctx, l.alertRequest()) // on failure, the next evaluation finds the same
 	}
-	l.deliver(tries)
+	l.deliver(deliveries)
 }
 
-func some[T any](rows iter.Seq[T]) bool {
+func nonEmpty[T any](rows iter.Seq[T]) bool {
 	for range rows {
 		return true
 	}
 	return false
 }
 
-// attempt is how the delivery of a notice stands.
-type attempt struct {
-	busy  bool
-	next  time.Time
-	pause time.Duration
+// delivery is the delivery status of a notification.
+type delivery struct {
+	busy    bool
+	next    time.Time
+	backoff time.Duration
 }
 
-// deliver sends the notices that are due, each on its own, so that a receiver that hangs holds up no other.
-func (l *leader) deliver(tries map[string]*attempt) {
+// deliver sends the notifications that are due, each in its own goroutine, so that a receiver that
+// hangs blocks no other.
+func (l *leader) deliver(deliveries map[string]*delivery) {
 	open := map[string]bool{}
-	for n := range l.Store.View().Notices() {
+	for n := range l.Store.View().Notifications() {
 		open[n.ID] = true
-		t := tries[n.ID]
+		t := deliveries[n.ID]
 		if t == nil {
-			t = &attempt{pause: noticeFirst}
-			tries[n.ID] = t
+			t = &delivery{backoff: minDeliveryBackoff}
+			deliveries[n.ID] = t
 		}
 		l.mu.Lock()
 		due := !t.busy && !time.Now().Before(t.next)
 		t.busy = t.busy || due
 		l.mu.Unlock()
 		if due {
-			l.background.Go(func() { l.send(n, t) })
+			l.background.Go(func() { l.sendNotification(n, t) })
 		}
 	}
-	for id := range tries {
+	for id := range deliveries {
 		if !open[id] {
-			delete(tries, id)
+			delete(deliveries, id)
 		}
 	}
 }
 
-func (l *leader) send(n *state.Notice, t *attempt) {
-	settled := &scheduler.SettleNotice{ID: n.ID}
+func (l *leader) sendNotification(n *state.Notification, t *delivery) {
+	settled := &scheduler.SettleNotification{ID: n.ID}
 	var err error
 	if bug := panics.Call(l.Log, "the notice "+n.ID, func() { err = l.Tell(l.ctx, n) }); bug != nil {
 		err = bug
@@ -83,20 +86,21 @@ func (l *leader) send(n *state.Notice, t *attempt) {
 			return // the next leader sends it
 		}
 		settled.Trouble = err.Error()
-		settled.GivenUp = l.LogTime()-n.CreatedAt > noticeLife.Milliseconds()
+		settled.GivenUp = l.LogTime()-n.CreatedAt > notificationTTL.Milliseconds()
 		l.Log.Warn("a notice was not delivered", "alert", n.Alert, "error", err, "given_up", settled.GivenUp)
 	}
-	_, _ = l.decide(l.ctx, settled) // if it is not noted, the notice is sent again
+	_, _ = l.decide(l.ctx, settled) // if this is not recorded, the notification is resent
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.busy, t.next, t.pause = false, time.Now().Add(t.pause), min(2*t.pause, noticeMax)
+	t.busy, t.next, t.backoff = false, time.Now().Add(t.backoff), min(2*t.backoff, maxDeliveryBackoff)
 }
 
-// seen is what the voters tell of disks and faults.
-func (l *leader) seen() *scheduler.LookForAlerts {
-	look := &scheduler.LookForAlerts{}
+// alertRequest returns the request to evaluate alerts, with the full disks and faults that the
+// voters report.
+func (l *leader) alertRequest() *scheduler.EvaluateAlerts {
+	req := &scheduler.EvaluateAlerts{}
 	if l.Disks == nil {
-		return look
+		return req
 	}
 	d := l.Disks(l.ctx)
 	d.Others[l.Self] = d.Self
@@ -104,12 +108,12 @@ func (l *leader) seen() *scheduler.LookForAlerts {
 	for id, load := range d.Others {
 		faults[id] = load.Faults
 		if m := l.Store.View().Member(id); m != nil && load.Full {
-			look.FullDisks = append(look.FullDisks, m.Name)
+			req.FullDisks = append(req.FullDisks, m.Name)
 		}
 	}
-	for _, f := range wire.Together(faults) {
-		look.Faults = append(look.Faults, scheduler.NodeFault{Kind: f.Kind, Node: f.Node, Name: f.Name, Text: f.Text, Since: l.LogTime() - f.For.Milliseconds()})
+	for _, f := range wire.MergeFaults(faults) {
+		req.Faults = append(req.Faults, scheduler.NodeFault{Kind: f.Kind, Node: f.Node, Name: f.Name, Text: f.Text, Since: l.LogTime() - f.For.Milliseconds()})
 	}
-	slices.Sort(look.FullDisks)
-	return look
+	slices.Sort(req.FullDisks)
+	return req
 }

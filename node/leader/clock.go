@@ -9,30 +9,30 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// clockEvery is how often log time is compared with the voters' clocks.
-const clockEvery = 5 * time.Second
+// clockCheckInterval is how often log time is compared with the voters' clocks.
+const clockCheckInterval = 5 * time.Second
 
-// logClock is log time for the goroutines of a leader.
+// logClock provides log time to a leader's goroutines.
 type logClock struct {
 	since func() time.Duration // time since boot
 
 	mu    sync.Mutex // guards the next two
 	clock *scheduler.Clock
-	at    time.Duration // since boot, when the clock was advanced last
+	at    time.Duration // time since boot at the last advance
 }
 
 func newLogClock(last int64, voters time.Time, since func() time.Duration) *logClock {
 	return &logClock{since: since, clock: scheduler.NewClock(last, voters), at: since()}
 }
 
-// Now is log time, milliseconds.
+// Now returns the log time in milliseconds.
 func (c *logClock) Now() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.advance()
 }
 
-// advance is now while mu is held.
+// advance is like Now, but the caller must hold mu.
 func (c *logClock) advance() int64 {
 	at := c.since()
 	elapsed := at - c.at
@@ -47,7 +47,7 @@ func (c *logClock) observe(voters consensus.Clocks) {
 	c.clock.Observe(voters.Reached, voters.NotPassed)
 }
 
-// lag is how far to turn log time back, 0 if it is right or nearly so.
+// lag returns how far log time must be turned back, or 0 if it is correct or nearly so.
 func (c *logClock) lag() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,21 +60,22 @@ func (c *logClock) turnBack(lag time.Duration) {
 	c.clock.TurnBack(lag)
 }
 
-// turnBack sets log time back, with the last of the entries that prepare the state for that.
+// turnBack sets log time back. The change takes effect with the last of the entries that prepare
+// the state for it.
 func (l *leader) turnBack(lag time.Duration) error {
 	now := l.LogTime()
 	to, scratch := now-lag.Milliseconds(), l.Store.Scratch()
-	whole, err := false, error(nil)
-	if bug := panics.Call(l.Log, "turning log time back", func() { whole, err = scheduler.TurnBack(scratch, now, to, l.random) }); bug != nil {
+	complete, err := false, error(nil)
+	if bug := panics.Call(l.Log, "turning log time back", func() { complete, err = scheduler.TurnBack(scratch, now, to, l.random) }); bug != nil {
 		err = bug
 	}
-	if err != nil { // what waits for decisions must not wait for this
+	if err != nil { // pending decisions must not wait for this
 		l.Log.Warn("the time of the mesh is ahead of the clocks of its machines, and could not be set back; it is tried again in some minutes", "error", err)
 		l.Time.turnBack(0)
 		return nil
 	}
 	entry := scratch.Entry(now)
-	if whole {
+	if complete {
 		entry.Time = to
 	}
 	data, err := entry.Encode()
@@ -84,14 +85,14 @@ func (l *leader) turnBack(lag time.Duration) error {
 	if err != nil && l.Host.Barrier(l.ctx) != nil || l.Store.Index() != entry.Base+1 {
 		return err // the next turn tries again
 	}
-	if whole {
+	if complete {
 		l.Time.turnBack(lag)
 		l.Log.Warn("the time of the mesh was ahead of the clocks of its machines, and was set back", "by", lag.Round(time.Second))
 	}
 	return nil
 }
 
-// LogTime is log time now, milliseconds.
+// LogTime returns the current log time in milliseconds.
 func (l *leader) LogTime() int64 { return l.Time.Now() }
 
 // checkClocks compares log time with the voters' clocks.

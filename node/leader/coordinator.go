@@ -24,49 +24,53 @@ type RaftHost interface {
 	ConfirmTerm(ctx context.Context) (consensus.Confirmation, error)
 	VotersTime(ctx context.Context) (consensus.Clocks, error)
 	Leader() (id string, term uint64, isSelf bool)
-	// LedBy gives a context that ends when another node than id leads.
+	// LedBy returns a context that is canceled when a node other than id becomes the leader.
 	LedBy(id string) context.Context
 	LeadershipEvents() <-chan bool
 	Alone() bool
 }
 
 var (
-	// ErrNotLeading means that this node does not lead. The caller looks for the leader again.
+	// ErrNotLeading means that this node is not the leader. The caller should look up the leader
+	// again.
 	ErrNotLeading = errors.New("this node does not lead")
-	// ErrOverloaded means that too many requests wait for a decision.
+	// ErrOverloaded means that too many requests are waiting for a decision.
 	ErrOverloaded error = &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests wait to be decided", Hint: "try again in a second"}
 )
 
-// Config is what a leader works with, in every term.
+// Config holds a leader's dependencies, which are the same in every term.
 type Config struct {
 	Host  RaftHost
 	Store *state.Store
 	Log   hclog.Logger
-	// Clock is time since boot, suspended time included, on which leases are counted.
+	// Clock returns the time since boot, including suspension. Leases are measured on it.
 	Clock func() time.Duration
-	// Awake is the time for which the machine was awake. A leader that wakes up has not waited for anything while the machine slept.
+	// Awake returns the time since boot, excluding suspension. Time during which the machine was
+	// suspended does not count as time that the leader has waited.
 	Awake func() time.Duration
 	Trace *trace.Tracer
 	Self  string
-	// Fence makes the leases of this node's own agent end again, counted from the given time (agent.FenceFrom). nil = the node has no agent.
+	// Fence makes the leases of this node's own agent expire again, measured from the given time
+	// (agent.FenceFrom). It is nil if the node has no agent.
 	Fence func(at time.Duration)
-	// Settle are the requests that every new leader makes first.
+	// Settle returns the requests that every new leader submits first.
 	Settle func() []scheduler.Request
 	// Archive is where finished runs go. If it is nil, they stay in the tables.
 	Archive *archive.Reader
-	// Disks asks the voters about their disks. nil means that there is always room.
+	// Disks queries the voters about their disks. If it is nil, there is always room.
 	Disks func(ctx context.Context) VoterDisks
-	// Tell delivers a notice of an alert; nil in tests that have none.
-	Tell func(ctx context.Context, n *state.Notice) error
-	// HandOver gives the lead to one other voter.
+	// Tell delivers an alert's notification. It is nil in tests without alerts.
+	Tell func(ctx context.Context, n *state.Notification) error
+	// HandOver transfers leadership to another voter.
 	HandOver func(ctx context.Context, to string) error
-	// Vault opens the secrets of executions.
+	// Vault decrypts the secrets of executions.
 	Vault *vault.Vault
-	// ValuesKeys gives the keys that Welcome has.
+	// ValuesKeys returns the keys that are sent in Welcome.
 	ValuesKeys func() []byte
 	// HashSeed returns Welcome.HashSeed. It may be nil.
 	HashSeed func() uint32
-	// Jobs are the jobs of other packages that this node has while it leads. Each one gets a context that ends with the lead. It may be nil.
+	// Jobs returns the jobs of other packages that run while this node is the leader. Each gets a
+	// context that is canceled when the leadership ends. It may be nil.
 	Jobs func() []func(context.Context)
 }
 
@@ -82,7 +86,7 @@ type Coordinator struct {
 
 func New(cfg Config) *Coordinator { return &Coordinator{Config: cfg} }
 
-// Start begins to follow the leadership.
+// Start begins to follow leadership changes.
 func (c *Coordinator) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.stop = cancel
@@ -90,7 +94,7 @@ func (c *Coordinator) Start() {
 	go c.run(ctx)
 }
 
-// Stop ends a leadership and waits.
+// Stop ends any current leadership and waits for it to finish.
 func (c *Coordinator) Stop() {
 	if c.stop != nil {
 		c.stop()
@@ -98,7 +102,8 @@ func (c *Coordinator) Stop() {
 	}
 }
 
-// run restarts the leader at every message: a leadership that was lost and regained in between is another one.
+// run restarts the leader on every leadership event, because a leadership that was lost and
+// regained in between is a new one.
 func (c *Coordinator) run(ctx context.Context) {
 	defer c.wg.Done()
 	end := func() {}
@@ -117,7 +122,7 @@ func (c *Coordinator) run(ctx context.Context) {
 	}
 }
 
-// lead starts a leader and gives the function that ends it.
+// lead starts a leader and returns the function that stops it.
 func (c *Coordinator) lead(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -125,9 +130,9 @@ func (c *Coordinator) lead(ctx context.Context) (end func()) {
 		defer close(done)
 		l, err := newLeader(ctx, c.Config)
 		for err != nil {
-			// The leadership is over, or there is a passing failure. Raft says which.
+			// Either the leadership has ended or the failure is transient. Raft reports which.
 			c.Log.Debug("cannot lead yet", "error", err)
-			if !clock.Pause(ctx, againAfter) {
+			if !clock.Pause(ctx, retryDelay) {
 				return
 			}
 			l, err = newLeader(ctx, c.Config)
@@ -154,7 +159,8 @@ func (c *Coordinator) set(l *leader) {
 	c.current = l
 }
 
-// Joined is called while this node is the only voter, before it proposes another one. From then on, others may decide without it.
+// Joined is called while this node is the only voter, before it proposes another one. From then on,
+// others may decide without it.
 func (c *Coordinator) Joined() {
 	if c.Fence == nil {
 		return
@@ -166,14 +172,15 @@ func (c *Coordinator) Joined() {
 	c.Fence(at)
 }
 
-// Leader gives the leader that runs here, nil if this node does not lead or is not ready to.
+// Leader returns the leader that runs on this node, or nil if this node is not the leader or is not
+// ready yet.
 func (c *Coordinator) Leader() *leader {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.current
 }
 
-// Waiting is the number of requests that wait for a decision of this node.
+// Waiting returns the number of requests that are waiting for this node's decision.
 func (c *Coordinator) Waiting() int {
 	l := c.Leader()
 	if l == nil {
@@ -193,7 +200,8 @@ func (c *Coordinator) Decide(ctx context.Context, r scheduler.Request) (schedule
 	return l.decide(ctx, r)
 }
 
-// ReadIndex gives an index. A read at that index or later sees everything that was answered before the call.
+// ReadIndex returns an index such that a read at or after it observes everything that was answered
+// before the call.
 func (c *Coordinator) ReadIndex(ctx context.Context) (uint64, error) {
 	l := c.Leader()
 	if l == nil {

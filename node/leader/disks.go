@@ -7,28 +7,31 @@ import (
 )
 
 const (
-	// DiskEvery is how often a leader looks at the disks of the voters.
-	DiskEvery = time.Second
-	// handOverPause is how long a leader waits after it tried to hand over the lead in vain.
-	handOverPause = 10 * time.Second
-	// slowAppend and slowFactor say when a leader is slow: its appends take at least slowAppend, and those of another voter are slowFactor times as
-	// fast. The difference is large, so that the lead does not come back because of a small change.
+	// DiskCheckInterval is how often the leader checks the voters' disks.
+	DiskCheckInterval = time.Second
+	// transferRetryDelay is how long the leader waits after a failed leadership transfer.
+	transferRetryDelay = 10 * time.Second
+	// slowAppend and slowFactor define a slow leader: its appends take at least slowAppend, and
+	// another voter's are slowFactor times as fast. The margin is large, so that leadership does
+	// not move back because of a small change.
 	slowAppend = 40 * time.Millisecond
 	slowFactor = 4
-	// slowLooks is how many times in a row the leader has to be slow before it hands over. Looks without a new append in between do not count, and
-	// each whole second that an append takes counts like another look.
-	slowLooks = 5
+	// slowChecks is how many consecutive checks must find the leader slow before it transfers
+	// leadership. Checks without a new append in between do not count, and each whole second that
+	// an append takes counts as another check.
+	slowChecks = 5
 )
 
-// VoterDisks says how full and how fast the disks of the voters are.
+// VoterDisks describes the usage and speed of the voters' disks.
 type VoterDisks struct {
-	Voters  int                  // also those that did not answer
+	Voters  int                  // including those that did not answer
 	Self    wire.Load            // of the leader
-	Appends uint64               // to the leader's log since it started
+	Appends uint64               // appends to the leader's log since it started
 	Others  map[string]wire.Load // of the other voters that answered
 }
 
-// full tells whether fewer than a majority of the voters have room. A voter that does not answer does not count as full.
+// full reports whether fewer than a majority of the voters have room. A voter that does not answer
+// does not count as full.
 func (d VoterDisks) full() bool {
 	without := 0
 	if d.Self.Full {
@@ -42,7 +45,8 @@ func (d VoterDisks) full() bool {
 	return d.Voters-without < d.Voters/2+1
 }
 
-// best is the voter that should lead if this node does not: of the others with room, the one with the fastest log. "" = none.
+// best returns the voter that should lead instead of this node: the one with the fastest log among
+// those with room, or "" if there is none.
 func (d VoterDisks) best() (id string) {
 	for other, l := range d.Others {
 		known, fastest := l.Append > 0, d.Others[id].Append
@@ -53,36 +57,36 @@ func (d VoterDisks) best() (id string) {
 	return id
 }
 
-// slow tells whether the best other voter is clearly faster than this node.
+// slow reports whether the best other voter is clearly faster than this node.
 func (d VoterDisks) slow() bool {
 	other := d.Others[d.best()].Append
 	return d.Self.Append >= slowAppend && other > 0 && d.Self.Append >= slowFactor*other
 }
 
-// slowness counts how many times in a row the leader was slow.
+// slowness counts the consecutive checks in which the leader was slow.
 type slowness struct {
 	appends uint64
-	looks   int
+	checks  int
 }
 
-// lasts takes in another look and tells whether the leader has been slow for long enough.
-func (s *slowness) lasts(d VoterDisks) bool {
+// observe records another check and reports whether the leader has been slow for long enough.
+func (s *slowness) observe(d VoterDisks) bool {
 	if d.Appends != s.appends {
 		s.appends = d.Appends
-		s.looks += 1 + int(d.Self.Append/time.Second)
+		s.checks += 1 + int(d.Self.Append/time.Second)
 		if !d.slow() {
-			s.looks = 0
+			s.checks = 0
 		}
 	}
-	return s.looks >= slowLooks
+	return s.checks >= slowChecks
 }
 
-// diskWatch refuses new runs while too few voters have room. It hands the lead to another voter if this node has no room, or if its disk is
-// slow and that of the other one is not.
+// diskWatch refuses new runs while too few voters have room. It transfers leadership to another
+// voter if this node has no room, or if its disk is slow and the other's is not.
 type diskWatch struct {
 	*leader
-	handed time.Time
-	slow   slowness
+	lastTransfer time.Time
+	slow         slowness
 }
 
 func (w *diskWatch) check() {
@@ -94,11 +98,11 @@ func (w *diskWatch) check() {
 	case before && !full:
 		w.Log.Info("enough voters have room on their disks again: new runs are accepted")
 	}
-	lasts, to := w.slow.lasts(d), d.best()
-	if !d.Self.Full && !lasts || to == "" || time.Since(w.handed) < handOverPause {
+	slowForLong, to := w.slow.observe(d), d.best()
+	if !d.Self.Full && !slowForLong || to == "" || time.Since(w.lastTransfer) < transferRetryDelay {
 		return
 	}
-	w.handed = time.Now()
+	w.lastTransfer = time.Now()
 	if d.Self.Full {
 		w.Log.Warn("this node's disk is full: it hands the lead to another node", "to", to)
 	} else {

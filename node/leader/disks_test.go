@@ -57,15 +57,15 @@ func TestSlownessHasToLast(t *testing.T) {
 	var s slowness
 	look := func(d VoterDisks, appends uint64) bool {
 		d.Appends = s.appends + appends
-		return s.lasts(d)
+		return s.observe(d)
 	}
-	for range slowLooks - 1 {
+	for range slowChecks - 1 {
 		if look(slow, 1) {
 			t.Fatal("slow too soon")
 		}
 	}
 	look(fast, 1)
-	for range slowLooks - 1 {
+	for range slowChecks - 1 {
 		if look(slow, 1) || look(slow, 0) {
 			t.Fatal("a fast moment in between was forgotten, or an idle one counted")
 		}

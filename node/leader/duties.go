@@ -6,30 +6,30 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
-// duty is a job that a leader does at intervals, beside its decisions.
+// duty is a periodic job that a leader runs in addition to its decisions.
 type duty struct {
-	every func() time.Duration
-	run   func()
+	interval func() time.Duration
+	run      func()
 }
 
 func every(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
 
-// duties gives the duties of this leader. Some tests have no disks and no receivers of alerts.
+// duties returns this leader's periodic jobs. Some tests have no disks and no alert receivers.
 func (l *leader) duties() []duty {
-	all := []duty{{l.nextLeaseCheck, l.checkLeases}, {every(clockEvery), l.checkClocks}, {l.looks.nextTick, l.looks.tick}}
+	all := []duty{{l.nextLeaseCheck, l.checkLeases}, {every(clockCheckInterval), l.checkClocks}, {l.poller.nextTick, l.poller.tick}}
 	if l.Disks != nil {
-		all = append(all, duty{every(DiskEvery), new(diskWatch{leader: l}).check})
+		all = append(all, duty{every(DiskCheckInterval), new(diskWatch{leader: l}).check})
 	}
 	if l.Tell != nil {
-		tries := map[string]*attempt{}
-		all = append(all, duty{every(alertsEvery), func() { l.lookForAlerts(tries) }})
+		deliveries := map[string]*delivery{}
+		all = append(all, duty{every(alertInterval), func() { l.evaluateAlerts(deliveries) }})
 	}
 	return all
 }
 
-// repeat does a duty until the leadership ends.
+// repeat runs a duty until the leadership ends.
 func (l *leader) repeat(d duty) {
-	for clock.Pause(l.ctx, d.every()) {
+	for clock.Pause(l.ctx, d.interval()) {
 		d.run()
 	}
 }

@@ -20,24 +20,28 @@ import (
 )
 
 const (
-	// maxWaiting bounds the requests that wait for a decision. Further clients are asked to come back later.
+	// maxWaiting is the maximum number of requests waiting for a decision. Further clients must
+	// retry later.
 	maxWaiting = 10_000
-	// LazyDelay is how long a request without a waiting caller waits for an entry that takes it along (node/RULES.md 7).
+	// LazyDelay is how long a request with no waiting caller waits to be batched into another
+	// request's entry (node/RULES.md 7).
 	LazyDelay = 50 * time.Millisecond
-	// leaseCheck is how often the leader checks leases while one may end, idleLeaseCheck how often at other times.
+	// leaseCheck is how often the leader checks leases while one may expire, and idleLeaseCheck how
+	// often otherwise.
 	leaseCheck, idleLeaseCheck = 200 * time.Millisecond, time.Second
-	// againAfter is the pause after Raft refused something or no majority answered.
-	againAfter = 50 * time.Millisecond
+	// retryDelay is the delay after Raft refused something or no majority answered.
+	retryDelay = 50 * time.Millisecond
 )
 
-// leader decides while this node leads in one term: requests queue up, each turn of its loop makes one log entry of what
-// waits, and the next turn begins only when that entry has been applied.
+// leader makes the decisions during one term of this node's leadership. Requests queue up, each
+// turn of its loop makes one log entry from the queued requests, and the next turn begins only when
+// that entry has been applied.
 type leader struct {
 	Config
 	ctx    context.Context
 	term   uint64
 	Agents *agents
-	looks  *looks
+	poller *poller
 	random *rand.Rand
 
 	wake chan struct{} // capacity 1
@@ -45,12 +49,12 @@ type leader struct {
 	mu      sync.Mutex // guards the next five
 	waiting []*pending
 	lazy    int           // how many of waiting are lazy
-	lazyAt  time.Duration // when the first of them came
-	kicked  bool          // an agent's situation changed: look whether something can be placed
+	lazyAt  time.Duration // when the first of them arrived
+	kicked  bool          // an agent's status changed, so placement should run
 	closed  bool
 
-	Archiver *archive.Archiver // nil if finished runs stay in the tables
-	again    int64             // log time at which placement has more to do, 0 for never; only its loop reads and sets it
+	Archiver      *archive.Archiver // nil if finished runs stay in the tables
+	nextPlacement int64             // log time at which placement has more to do, or 0; owned by the loop
 	// plannedZones is the version of the time zone rules against which this leader has checked the
 	// stored due times.
 	plannedZones string
@@ -59,15 +63,16 @@ type leader struct {
 	Time         *logClock
 }
 
-// pending is a request that waits for its decision.
+// pending is a request that is waiting for its decision.
 type pending struct {
 	request scheduler.Request
 	lazy    bool
-	at      time.Time                    // when it came, for traces
+	at      time.Time                    // when it arrived, for traces
 	done    func(scheduler.Reply, error) // called once; never blocks
 }
 
-// newLeader waits until this node has applied all that its predecessors committed.
+// newLeader waits until this node has applied everything that earlier leaders committed, and
+// returns a leader.
 func newLeader(ctx context.Context, c Config) (*leader, error) {
 	_, term, _ := c.Host.Leader()
 	if err := c.Host.Barrier(ctx); err != nil {
@@ -86,7 +91,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 		Config: c, ctx: ctx, term: term, wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
 		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), lazyAt: -1,
 	}
-	l.Agents, l.looks = newAgents(l), newLooks(l)
+	l.Agents, l.poller = newAgents(l), newPoller(l)
 	if c.Archive != nil {
 		l.Archiver = archive.NewArchiver(ctx, archive.Config{Reader: c.Archive, State: c.Store, Do: l.decide, LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log})
 	}
@@ -95,7 +100,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 
 // decide submits a request and waits for the answer.
 func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
-	if l.full.Load() && begins(r) {
+	if l.full.Load() && startsNewWork(r) {
 		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have room on their disks, so nothing new is begun",
 			Hint: "free some space on them ('coflux nodes' shows which); what runs goes on"}}, nil
 	}
@@ -115,7 +120,8 @@ func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Rep
 	}
 }
 
-// Enqueue queues a request; done is called once if there was no error. Bounded requests are refused when too many wait.
+// Enqueue queues a request. If it returns nil, done is called exactly once. Bounded requests are
+// refused when too many are waiting.
 func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.Reply, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -186,10 +192,11 @@ func (l *leader) run() {
 	}
 }
 
-// resume waits until decisions can be made again. It returns false if the leadership is over. An error does not mean that: Raft also refuses proposals
-// while it hands over the lead, perhaps in vain, and a question can fail while Raft works.
+// resume waits until decisions can be made again. It returns false if the leadership has ended. An
+// error alone does not mean that: Raft also refuses proposals during a leadership transfer, which
+// may fail, and a query can fail while Raft is healthy.
 func (l *leader) resume() bool {
-	for clock.Pause(l.ctx, againAfter) {
+	for clock.Pause(l.ctx, retryDelay) {
 		if _, term, self := l.Host.Leader(); self && term == l.term && l.Host.Barrier(l.ctx) == nil {
 			return true
 		}
@@ -197,7 +204,8 @@ func (l *leader) resume() bool {
 	return false
 }
 
-// close refuses the waiting requests and cuts all connections. Agents and other nodes then look for the next leader.
+// close refuses the waiting requests and closes all connections. Agents and other nodes then find
+// the next leader.
 func (l *leader) close() {
 	l.mu.Lock()
 	waiting := l.waiting
@@ -209,7 +217,7 @@ func (l *leader) close() {
 	}
 }
 
-// gather waits until there is something to decide and takes all of it.
+// gather waits until there is something to decide and returns the next batch.
 func (l *leader) gather(more bool) ([]*pending, bool) {
 	for {
 		if l.ctx.Err() != nil {
@@ -243,7 +251,8 @@ func (l *leader) gather(more bool) ([]*pending, bool) {
 	}
 }
 
-// nextWork tells whether there is something to decide now, or else when to look again. mu is held.
+// nextWork reports whether there is something to decide now, or else how soon to check again. The
+// caller must hold mu.
 func (l *leader) nextWork() (now bool, in time.Duration) {
 	if len(l.waiting) > l.lazy {
 		return true, 0
@@ -253,7 +262,7 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 		return true, 0
 	}
 	if l.kicked {
-		// This is checked between turns only, so what a turn queues has been applied.
+		// This is checked only between turns, so whatever a turn queues has been applied.
 		l.kicked = false
 		for range view.Classes() {
 			return true, 0
@@ -280,8 +289,8 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 	if e := view.NextDue(); e != nil {
 		in = min(in, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
 	}
-	if l.again > 0 {
-		in = min(in, time.Duration(l.again-l.LogTime())*time.Millisecond)
+	if l.nextPlacement > 0 {
+		in = min(in, time.Duration(l.nextPlacement-l.LogTime())*time.Millisecond)
 	}
 	if s := view.NextSchedule(); s != nil && !view.Paused() && !l.full.Load() {
 		in = min(in, time.Duration(s.Due+s.Delay()-l.LogTime())*time.Millisecond)
@@ -289,7 +298,8 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 	return in <= 0, max(in, time.Millisecond)
 }
 
-// turn makes one entry of the batch. After an error, the batch waits again, and nothing may be decided before resume.
+// turn makes one entry from the batch. After an error, the batch is requeued, and nothing may be
+// decided until resume returns.
 func (l *leader) turn(batch []*pending) (more bool, err error) {
 	if lag := l.Time.lag(); lag > 0 {
 		l.putBack(batch)
@@ -309,10 +319,10 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 			Replan: zones != l.plannedZones, Log: l.Log.Error})
 	})
 	if err != nil {
-		failed(batch, err)
-		return false, err // the cause may still be there, so the next try waits
+		failBatch(batch, err)
+		return false, err // the cause may persist, so wait before the next try
 	}
-	l.again = out.Again
+	l.nextPlacement = out.Again
 	decided := batch[:len(out.Replies)]
 	l.putBack(batch[len(out.Replies):])
 	if scratch.Empty() {
@@ -323,14 +333,15 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	entry := scratch.Entry(now)
 	data, err := entry.Encode()
 	if err != nil {
-		failed(decided, err)
+		failBatch(decided, err)
 		return false, nil
 	}
 	err = l.Host.Propose(l.ctx, data)
 	switch {
 	case errors.Is(err, consensus.ErrRefused), errors.Is(err, consensus.ErrUnknown):
-		// The batch was decided on another state, or may have been: decide again on what is committed. The scheduler recognises repeats, so requests
-		// that were committed are answered and not done twice.
+		// The batch was, or may have been, decided on a different state, so decide it again on the
+		// committed state. The scheduler detects duplicates, so requests that were committed are
+		// answered without being executed twice.
 		l.putBack(decided)
 		return true, l.Host.Barrier(l.ctx)
 	case err != nil:
@@ -341,7 +352,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 		l.plannedZones = zones
 	}
 	traceTurn(l.Trace, decided, out, began, proposed)
-	l.Agents.tell(out.Events)
+	l.Agents.sendEvents(out.Events)
 	for i, p := range decided {
 		out.Replies[i].Index = entry.Base + 1
 		l.answer(p, out.Replies[i])
@@ -349,14 +360,15 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	return out.More, nil
 }
 
-// failed answers requests that met a bug.
-func failed(batch []*pending, err error) {
+// failBatch answers requests that hit a bug with an internal error.
+func failBatch(batch []*pending, err error) {
 	for _, p := range batch {
 		p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeInternal, Message: "the scheduler could not decide this, which is a bug: " + err.Error()}}, nil)
 	}
 }
 
-// answerEmpty answers requests that changed nothing, after a majority has confirmed that their state was the latest.
+// answerEmpty answers requests that changed nothing, once a majority has confirmed that they were
+// decided on the latest state.
 func (l *leader) answerEmpty(decided []*pending, out scheduler.Output) error {
 	if len(decided) == 0 {
 		return nil
@@ -377,16 +389,16 @@ func (l *leader) answerEmpty(decided []*pending, out scheduler.Output) error {
 	return nil
 }
 
-// answer gives a request its reply, unless an archived run has to be restored first.
+// answer replies to a request, unless an archived run must be restored first.
 func (l *leader) answer(p *pending, r scheduler.Reply) {
 	if run := archivedRunOf(r); run != "" && l.Archiver != nil {
-		l.Archiver.Restore(run, func(err error) { l.restoredFor(run, p, err) })
+		l.Archiver.Restore(run, func(err error) { l.retryAfterRestore(run, p, err) })
 		return
 	}
 	p.done(r, nil)
 }
 
-// putBack returns requests to the head of the queue, in their order.
+// putBack returns requests to the head of the queue, in order.
 func (l *leader) putBack(batch []*pending) {
 	if len(batch) == 0 {
 		return
@@ -397,8 +409,8 @@ func (l *leader) putBack(batch []*pending) {
 	l.wakeUp()
 }
 
-// begins tells whether a request from outside starts new work.
-func begins(r scheduler.Request) bool {
+// startsNewWork reports whether an external request starts new work.
+func startsNewWork(r scheduler.Request) bool {
 	if asked, ok := r.(*scheduler.Asked); ok {
 		r = asked.Request
 	}

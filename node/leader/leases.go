@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// checkLeases ends the leases of executions whose agents have been silent for too long. A new leader counts the silence from the end of its Barrier
-// (node/RULES.md 4).
+// checkLeases ends the leases of executions whose agents have been silent for too long. A new
+// leader measures the silence from the end of its Barrier (node/RULES.md 4).
 func (l *leader) checkLeases() {
 	view := l.Store.View()
 	for s := range view.Sessions() {
@@ -24,10 +24,11 @@ func (l *leader) checkLeases() {
 	l.Agents.endUnread(view)
 }
 
-// nextLeaseCheck is the time until the leases have to be checked again. It is usually a second, because a lease lasts for several.
+// nextLeaseCheck returns the time until the next lease check. It is usually a second, because a
+// lease lasts several.
 func (l *leader) nextLeaseCheck() time.Duration {
 	view := l.Store.View()
-	if l.Awake()-l.Agents.started < 2*reportTime { // streams may wait: see demandOwed
+	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // streams may be waiting; see demandOwed
 		return leaseCheck
 	}
 	next := idleLeaseCheck
@@ -44,11 +45,13 @@ func (l *leader) nextLeaseCheck() time.Duration {
 	return max(next, leaseCheck)
 }
 
-// watchSession ends the leases of one session, each at its own time. When none is left, the session is lost.
+// watchSession ends the leases of one session as each of them expires. When none is left, the
+// session is lost.
 func (l *leader) watchSession(view *state.View, s *state.Session) {
 	silence, heard := l.Agents.silence(s.ID)
-	// The only voter needs no leases for what it runs itself, because no other node can decide anything. This does not hold for sessions of its earlier
-	// starts, which this leader has never heard of.
+	// The only voter needs no leases for its own executions, because no other node can decide
+	// anything. That does not apply to the sessions of its earlier starts, with which this leader
+	// has had no contact.
 	free := heard && s.Node == l.Self && l.Host.Alone()
 	if free || silence < wire.Millis(s.Lease) {
 		if s.SilentSince != 0 && heard {
@@ -56,20 +59,20 @@ func (l *leader) watchSession(view *state.View, s *state.Session) {
 		}
 		return
 	}
-	l.Agents.part(s.ID, wire.Millis(s.Lease))
-	defer l.kick() // what waits for one of its leases may begin
-	var over []*state.Execution
-	lives := false
+	l.Agents.disconnectSilent(s.ID, wire.Millis(s.Lease))
+	defer l.kick() // work that waits for one of its leases may start
+	var expired []*state.Execution
+	anyAlive := false
 	for e := range view.Leased(s.ID) {
 		if silence < wire.Millis(scheduler.LeaseOf(s, e)) {
-			lives = true
+			anyAlive = true
 		} else {
-			over = append(over, e)
+			expired = append(expired, e)
 		}
 	}
 	reason := "node " + s.NodeName + " has not been heard of for " + silence.Truncate(time.Second).String()
-	if !lives {
-		if l.Agents.losesSilent(s.ID, wire.Millis(s.Lease), 1) {
+	if !anyAlive {
+		if l.Agents.beginExpiry(s.ID, wire.Millis(s.Lease), 1) {
 			l.Log.Warn("session lost: its last lease has run out", "session", s.ID, "node", s.NodeName)
 			l.giveUp(s.ID, &scheduler.LoseSession{Session: s.ID, Reason: reason})
 		}
@@ -79,32 +82,35 @@ func (l *leader) watchSession(view *state.View, s *state.Session) {
 		l.Log.Warn("an agent is out of contact; what it runs is given up when its lease has run out", "session", s.ID, "node", s.NodeName)
 		l.enqueueLazily(&scheduler.NoteContact{Session: s.ID, Silent: silence.Milliseconds()})
 	}
-	if len(over) > 0 && l.Agents.losesSilent(s.ID, silence, len(over)) {
-		for _, e := range over {
+	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, silence, len(expired)) {
+		for _, e := range expired {
 			l.giveUp(s.ID, &scheduler.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
 		}
 	}
 }
 
-// free tells whether a session is this node's own, and this node the only voter.
+// free reports whether a session is this node's own and this node is the only voter.
 func (l *leader) free(session string) bool {
 	s := l.Store.View().Session(session)
 	return s != nil && s.Node == l.Self && l.Host.Alone()
 }
 
-// enqueueLazily submits a request whose answer is not needed. If it fails, the next check makes it again.
+// enqueueLazily submits a request whose answer is not needed. If it fails, the next check resubmits
+// it.
 func (l *leader) enqueueLazily(r scheduler.Request) {
 	_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 }
 
-// giveUp ends leases of a session. Until that is decided the session is not renewed.
+// giveUp submits a request that ends leases of a session. The session is not renewed until that is
+// decided.
 func (l *leader) giveUp(session string, r scheduler.Request) {
-	if l.Enqueue(r, false, func(scheduler.Reply, error) { l.Agents.decided(session) }) != nil {
-		l.Agents.decided(session)
+	if l.Enqueue(r, false, func(scheduler.Reply, error) { l.Agents.expiryDecided(session) }) != nil {
+		l.Agents.expiryDecided(session)
 	}
 }
 
-// confirmLease returns nil when a renewal may be answered: a majority of the voters has confirmed the term after the renewal arrived.
+// confirmLease returns nil when a renewal may be answered: a majority of the voters has confirmed
+// the term after the renewal arrived.
 func (l *leader) confirmLease(ctx context.Context) error {
 	conf, err := l.Host.ConfirmTerm(ctx)
 	if err != nil {
@@ -116,7 +122,7 @@ func (l *leader) confirmLease(ctx context.Context) error {
 	return nil
 }
 
-// NoQuorum tells errors that mean that no majority can be reached just now.
+// NoQuorum reports whether err means that a majority is currently unreachable.
 func NoQuorum(err error) bool {
 	return errors.Is(err, consensus.ErrNoQuorum) || errors.Is(err, consensus.ErrNotLeader) ||
 		errors.Is(err, ErrNotLeading) || errors.Is(err, context.DeadlineExceeded)

@@ -20,8 +20,8 @@ type votersHost struct {
 
 func (h votersHost) Alone() bool { return h.alone }
 
-// silentAfter gives the leader of node N, which has led for an hour, and a function that looks at a session's leases once and gives the
-// names of the requests that follow.
+// silentAfter returns the leader of node N, which has led for an hour, and a function that looks at
+// a session's leases once and gives the names of the requests that follow.
 func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(session string) []string) {
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, rows...)
@@ -40,7 +40,8 @@ func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(ses
 	}
 }
 
-// A leader of long standing opens a session, and looks at its leases before the agent has been welcomed.
+// A leader of long standing opens a session, and looks at its leases before the agent has been
+// welcomed.
 func TestNewSessionIsNotSilent(t *testing.T) {
 	t.Parallel()
 	l, look := silentAfter(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
@@ -66,8 +67,8 @@ func TestNewSessionIsNotSilent(t *testing.T) {
 	}
 }
 
-// The only voter needs no fence for what it runs. What an earlier start of it ran is lost all the same, although no agent comes any
-// more that would open another session.
+// The only voter needs no fence for what it runs. What an earlier start of it ran is lost all the
+// same, although no agent comes any more that would open another session.
 func TestSilenceOfTheOnlyVoter(t *testing.T) {
 	t.Parallel()
 	l, look := silentAfter(t, true,

@@ -17,87 +17,92 @@ import (
 )
 
 const (
-	// lookTick is how often the leader asks which triggers are due, and idleLookTick how often while there are none.
-	lookTick, idleLookTick = 250 * time.Millisecond, 2 * time.Second
-	// An agent has at most briskLooks that began within slowLook, so that they share few processes and slow ones hold up no others, and mostLooks in all.
-	briskLooks, mostLooks, slowLook = 2, 64, 500 * time.Millisecond
-	// lookAgain is the longest pause after a look that has failed, and troubleAfter how many have to fail in a row before that is noted in the state.
-	lookAgain, troubleAfter = time.Minute, 3
+	// pollTick is how often the leader checks which triggers are due, and idlePollTick how often
+	// while there are no triggers.
+	pollTick, idlePollTick = 250 * time.Millisecond, 2 * time.Second
+	// An agent runs at most maxOpenPolls polls in total, and at most maxRecentPolls that started
+	// within slowPollThreshold, so that polls share few processes and slow ones do not block
+	// others.
+	maxRecentPolls, maxOpenPolls, slowPollThreshold = 2, 64, 500 * time.Millisecond
+	// maxPollRetryDelay is the longest delay after a failed poll. failureThreshold is how many
+	// consecutive polls must fail before the error is recorded in the state.
+	maxPollRetryDelay, failureThreshold = time.Minute, 3
 )
 
-// looks has the agents look for the triggers. Only what a look finds goes into the log, so this is all that is known of the others. A new leader begins by
-// looking for each trigger once.
-type looks struct {
+// poller schedules trigger polls on agents. Only a poll's findings are written to the log, so the
+// poller holds the only record of polls that find nothing. A new leader starts by polling each
+// trigger once.
+type poller struct {
 	l *leader
 
-	mu    sync.Mutex // guards all below, and the fields of watch and asked
-	of    map[triggerKey]*watch
-	queue []triggerKey      // that are due
-	open  map[string]*asked // by the id of the look
+	mu     sync.Mutex // guards all below, and the fields of pollState and openPoll
+	states map[triggerKey]*pollState
+	queue  []triggerKey         // triggers that are due
+	open   map[string]*openPoll // by poll ID
 
 	visible map[triggerKey]*visibility
 }
 
 type triggerKey struct{ workspace, name string }
 
-// watch is how the looks of one trigger stand.
-type watch struct {
-	wire.Watch
-	version  int64         // of the trigger, as far as it is known here
+// pollState is the polling status of one trigger.
+type pollState struct {
+	wire.PollStatus
+	version  int64         // the trigger's last known version
 	due      time.Duration // on the leader's Clock
 	queued   bool
-	failures int    // in a row
-	node     string // the id of the one that looked last
+	failures int    // consecutive
+	node     string // ID of the node that polled last
 }
 
-// asked is a look that has no answer yet.
-type asked struct {
+// openPoll is a poll that has not been answered yet.
+type openPoll struct {
 	triggerKey
 	session *state.Session
 	conn    wire.Conn
 	began   time.Duration
-	trial   chan<- wire.Watch // nil for one that counts
+	trial   chan<- wire.PollStatus // set only for a test poll
 }
 
-func newLooks(l *leader) *looks {
-	return &looks{l: l, of: map[triggerKey]*watch{}, open: map[string]*asked{}, visible: map[triggerKey]*visibility{}}
+func newPoller(l *leader) *poller {
+	return &poller{l: l, states: map[triggerKey]*pollState{}, open: map[string]*openPoll{}, visible: map[triggerKey]*visibility{}}
 }
 
-func (k *looks) nextTick() time.Duration {
+func (k *poller) nextTick() time.Duration {
 	for range k.l.Store.View().AllTriggers() {
-		return lookTick
+		return pollTick
 	}
-	return idleLookTick
+	return idlePollTick
 }
 
-// tick queues the triggers that are due, and gives up the looks of agents that are gone.
-func (k *looks) tick() {
+// tick queues the triggers that are due, and abandons the polls of disconnected agents.
+func (k *poller) tick() {
 	view, now := k.l.Store.View(), k.l.Clock()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, a := range k.open {
 		if k.l.Agents.Conn(a.session.ID) != a.conn {
-			k.answeredLocked(&wire.Looked{ID: id, Outdated: true, Error: "the polling node is out of contact"})
+			k.answeredLocked(&wire.PollResult{ID: id, Outdated: true, Error: "the polling node is out of contact"})
 		}
 	}
-	for key, w := range k.of {
+	for key, w := range k.states {
 		if t := view.Trigger(key.workspace, key.name); (t == nil || t.Removed) && !w.Looking && !w.queued {
-			delete(k.of, key)
+			delete(k.states, key)
 		}
 	}
 	k.tickSurveysLocked(view)
 	for t := range view.AllTriggers() {
 		key := triggerKey{t.Workspace, t.Name()}
-		w := k.of[key]
+		w := k.states[key]
 		switch {
 		case t.Removed || w != nil && (w.Looking || w.queued):
 		case t.Paused && w != nil:
 			w.due, w.failures = 0, 0
 		case !t.Paused && t.Waiting == 0 && (w == nil || w.due <= now || w.version != t.Version):
 			if w == nil {
-				w = &watch{}
-				k.of[key] = w
-				if t.Resembles != "" && t.Look == "" {
+				w = &pollState{}
+				k.states[key] = w
+				if t.Resembles != "" && t.LastPoll == "" {
 					k.l.Log.Warn("a trigger looks renamed and starts without the old state: give triggers a name= to keep it", "trigger", t.Name(), "before", t.Resembles)
 				}
 			}
@@ -107,36 +112,37 @@ func (k *looks) tick() {
 	k.dispatchLocked()
 }
 
-// dispatchLocked gives due triggers to agents that have room.
-func (k *looks) dispatchLocked() {
+// dispatchLocked sends due triggers to agents that have capacity.
+func (k *poller) dispatchLocked() {
 	view := k.l.Store.View()
 	if view.Paused() || k.l.full.Load() {
 		return
 	}
-	const patience = 8 // triggers without room that are passed over: a long queue is not walked for each answer
-	for i := 0; i < len(k.queue) && i < patience; {
-		if k.askLocked(view, k.queue[i]) {
-			k.of[k.queue[i]].queued = false
+	const maxSkipped = 8 // limits skipped triggers, so a long queue is not scanned for each answer
+	for i := 0; i < len(k.queue) && i < maxSkipped; {
+		if k.startPollLocked(view, k.queue[i]) {
+			k.states[k.queue[i]].queued = false
 			k.queue = slices.Delete(k.queue, i, i+1)
 		} else {
 			i++
 		}
 	}
-	if len(k.queue) > patience { // others come first next time
-		k.queue = append(k.queue[patience:], k.queue[:patience]...)
+	if len(k.queue) > maxSkipped { // rotate, so that others come first next time
+		k.queue = append(k.queue[maxSkipped:], k.queue[:maxSkipped]...)
 	}
 }
 
-// askLocked begins the look of a trigger, or notes why there is none. It is false if the agents that could look have no room now.
-func (k *looks) askLocked(view *state.View, key triggerKey) bool {
-	t, w := view.Trigger(key.workspace, key.name), k.of[key]
+// startPollLocked starts a poll of a trigger, or records why there is none. It returns false if the
+// candidate agents have no capacity now.
+func (k *poller) startPollLocked(view *state.View, key triggerKey) bool {
+	t, w := view.Trigger(key.workspace, key.name), k.states[key]
 	if in := view.Workspace(key.workspace); t == nil || !t.Active() || in == nil || !in.Live() {
-		w.due = k.l.Clock() + lookAgain
+		w.due = k.l.Clock() + maxPollRetryDelay
 		return true
 	}
 	w.version = t.Version
 	if t.Source.Kind == state.SourceFinished {
-		k.concludeLocked(t, w, &wire.Looked{Error: cmp.Or(unknownWorkflow(view, t), scheduler.Circle(view, t)), AgainMS: idleLookTick.Milliseconds()}, "")
+		k.concludeLocked(t, w, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), AgainMS: idlePollTick.Milliseconds()}, "")
 		return true
 	}
 	a, why, waits := k.chooseLocked(view, t, w)
@@ -145,16 +151,17 @@ func (k *looks) askLocked(view *state.View, key triggerKey) bool {
 		w.Looking = true
 		k.sendLocked(view, t, a)
 	case waits:
-		w.Last, w.due = wire.Looked{Waits: "waits, because " + why}, k.l.Clock()+idleLookTick
+		w.Last, w.due = wire.PollResult{Waits: "waits, because " + why}, k.l.Clock()+idlePollTick
 	case why != "":
-		k.concludeLocked(t, w, &wire.Looked{Error: why}, "")
+		k.concludeLocked(t, w, &wire.PollResult{Error: why}, "")
 	default:
 		return false
 	}
 	return true
 }
 
-// unknownWorkflow says which workflow a trigger follows in vain, "" if they all exist.
+// unknownWorkflow returns an error message if a trigger follows a workflow that does not exist, and
+// "" otherwise.
 func unknownWorkflow(view *state.View, t *state.Trigger) string {
 	for _, name := range t.Source.What {
 		if module, target, _ := strings.Cut(name, "/"); view.Workflow(t.Workspace, module, target) == nil {
@@ -164,132 +171,134 @@ func unknownWorkflow(view *state.View, t *state.Trigger) string {
 	return ""
 }
 
-// chooseLocked picks the agent for a look. That is the one that looked last, which has the process and the memory at hand. After a failure it is the next
-// one, which may have the folder. Without an agent, why says the reason, and waits whether that passes by itself; why is "" if they only have no room.
-func (k *looks) chooseLocked(view *state.View, t *state.Trigger, w *watch) (a *asked, why string, waits bool) {
-	able, why, waits := scheduler.Lookers(view, t)
-	if len(able) == 0 {
+// chooseLocked picks the agent for a poll. It prefers the one that polled last, which has the
+// process and the trigger's state at hand. After a failure it picks the next one, which may have
+// the directory. If there is no agent, why gives the reason and waits reports whether that is
+// temporary; why is "" if the agents merely have no capacity.
+func (k *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) (a *openPoll, why string, waits bool) {
+	candidates, why, waits := scheduler.PollCandidates(view, t)
+	if len(candidates) == 0 {
 		return nil, why, waits
 	}
-	able = slices.DeleteFunc(able, func(s *state.Session) bool { return k.l.Agents.Conn(s.ID) == nil })
-	if len(able) == 0 {
+	candidates = slices.DeleteFunc(candidates, func(s *state.Session) bool { return k.l.Agents.Conn(s.ID) == nil })
+	if len(candidates) == 0 {
 		return nil, "the nodes that can poll are out of contact", k.l.Awake()-k.l.Agents.started < HelloTimeout
 	}
 	if !k.surveyedLocked(view, t) {
 		return nil, "", false
 	}
 	if v := k.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
-		if seeing := slices.DeleteFunc(slices.Clone(able), func(s *state.Session) bool { return v.of[s.ID] != scheduler.DirectoryVisible }); len(seeing) > 0 {
-			able = seeing
+		if seeing := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.of[s.ID] != scheduler.DirectoryVisible }); len(seeing) > 0 {
+			candidates = seeing
 		}
 	}
-	at := slices.IndexFunc(able, func(s *state.Session) bool { return s.Node == w.node })
+	at := slices.IndexFunc(candidates, func(s *state.Session) bool { return s.Node == w.node })
 	switch {
-	case at < 0: // the triggers of a module share processes
-		at = int(xxhash.Sum64String(t.Module) % uint64(len(able)))
+	case at < 0: // a module's triggers share processes
+		at = int(xxhash.Sum64String(t.Module) % uint64(len(candidates)))
 	case w.failures > 0:
-		at = (at + 1) % len(able)
+		at = (at + 1) % len(candidates)
 	}
-	s, now, all, brisk := able[at], k.l.Clock(), 0, 0
+	s, now, all, recent := candidates[at], k.l.Clock(), 0, 0
 	for _, other := range k.open {
 		if other.session.ID == s.ID {
-			if all++; now-other.began < slowLook {
-				brisk++
+			if all++; now-other.began < slowPollThreshold {
+				recent++
 			}
 		}
 	}
-	if conn := k.l.Agents.Conn(s.ID); conn != nil && all < mostLooks && brisk < briskLooks {
-		return &asked{triggerKey: triggerKey{t.Workspace, t.Name()}, session: s, conn: conn, began: now}, "", false
+	if conn := k.l.Agents.Conn(s.ID); conn != nil && all < maxOpenPolls && recent < maxRecentPolls {
+		return &openPoll{triggerKey: triggerKey{t.Workspace, t.Name()}, session: s, conn: conn, began: now}, "", false
 	}
 	return nil, "", false
 }
 
-func (k *looks) sendLocked(view *state.View, t *state.Trigger, a *asked) {
-	look := &wire.Look{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
-		Memory: t.Memory, Now: k.l.LogTime(), Trial: a.trial != nil}
-	look.Source.SkipExisting = t.Source.SkipExisting && t.Look != state.Forgotten
+func (k *poller) sendLocked(view *state.View, t *state.Trigger, a *openPoll) {
+	poll := &wire.Poll{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
+		State: t.State, Now: k.l.LogTime(), Trial: a.trial != nil}
+	poll.Source.SkipExisting = t.Source.SkipExisting && t.LastPoll != state.Forgotten
 	if v := k.visible[a.triggerKey]; v != nil {
-		w := k.of[a.triggerKey]
-		look.Hold, v.fresh = v.empty && a.trial == nil && !w.Last.Held, false
+		w := k.states[a.triggerKey]
+		poll.Hold, v.fresh = v.empty && a.trial == nil && !w.Last.Held, false
 	}
 	for m := range view.Members() {
 		if m.Supports(probeSchema) && t.Source.Kind == state.SourceFiles {
-			look.UpgradedAt = min(cmp.Or(look.UpgradedAt, m.SchemaAt), m.SchemaAt)
+			poll.UpgradedAt = min(cmp.Or(poll.UpgradedAt, m.SchemaAt), m.SchemaAt)
 		}
 	}
 	for _, name := range t.Source.Secrets {
-		look.Secrets = append(look.Secrets, k.l.secretOf(view, t.Workspace, name))
+		poll.Secrets = append(poll.Secrets, k.l.secretOf(view, t.Workspace, name))
 	}
-	k.open[look.ID] = a
-	a.conn.Send(&wire.Frame{Look: look})
+	k.open[poll.ID] = a
+	a.conn.Send(&wire.Frame{Look: poll})
 }
 
-// answered takes the answer of an agent.
-func (k *looks) answered(session string, said *wire.Looked) {
+// answered handles an agent's poll result.
+func (k *poller) answered(session string, result *wire.PollResult) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if a := k.open[said.ID]; a != nil && a.session.ID == session {
-		k.answeredLocked(said)
+	if a := k.open[result.ID]; a != nil && a.session.ID == session {
+		k.answeredLocked(result)
 		k.dispatchLocked()
 	}
 }
 
-func (k *looks) answeredLocked(said *wire.Looked) {
-	a := k.open[said.ID]
-	delete(k.open, said.ID)
+func (k *poller) answeredLocked(result *wire.PollResult) {
+	a := k.open[result.ID]
+	delete(k.open, result.ID)
 	if a.trial != nil {
-		k.visible[a.triggerKey].annotate(said, 1)
-		a.trial <- wire.Watch{At: k.l.LogTime(), Node: a.session.NodeName, Last: *said}
+		k.visible[a.triggerKey].annotate(result, 1)
+		a.trial <- wire.PollStatus{At: k.l.LogTime(), Node: a.session.NodeName, Last: *result}
 		return
 	}
-	t, w := k.l.Store.View().Trigger(a.workspace, a.name), k.of[a.triggerKey]
-	if w.Looking = false; t == nil || said.Outdated {
+	t, w := k.l.Store.View().Trigger(a.workspace, a.name), k.states[a.triggerKey]
+	if w.Looking = false; t == nil || result.Outdated {
 		return // it is still due
 	}
-	if t.Look == said.ID && t.Version == w.version+1 {
+	if t.LastPoll == result.ID && t.Version == w.version+1 {
 		w.version = t.Version
 	}
 	w.node = a.session.Node
-	if k.visible[a.triggerKey].annotate(said, 2); said.Warning != "" && w.Last.Warning == "" {
-		k.l.Log.Warn("a trigger needs attention", "trigger", a.name, "reason", said.Warning)
+	if k.visible[a.triggerKey].annotate(result, 2); result.Warning != "" && w.Last.Warning == "" {
+		k.l.Log.Warn("a trigger needs attention", "trigger", a.name, "reason", result.Warning)
 	}
-	k.concludeLocked(t, w, said, a.session.NodeName)
+	k.concludeLocked(t, w, result, a.session.NodeName)
 }
 
-// concludeLocked notes how a look went, and when the next one is due.
-func (k *looks) concludeLocked(t *state.Trigger, w *watch, said *wire.Looked, node string) {
-	pause := cmp.Or(wire.Millis(t.Source.Every), lookAgain)
-	if said.AgainMS > 0 {
-		pause = min(pause, wire.Millis(said.AgainMS))
+// concludeLocked records a poll's result and when the next poll is due.
+func (k *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.PollResult, node string) {
+	delay := cmp.Or(wire.Millis(t.Source.Every), maxPollRetryDelay)
+	if result.AgainMS > 0 {
+		delay = min(delay, wire.Millis(result.AgainMS))
 	}
-	if w.failures++; said.Error == "" {
+	if w.failures++; result.Error == "" {
 		w.failures = 0
-	} else if pause = min(pause, lookAgain); t.Source.Kind == state.SourceFinished {
-		pause = lookAgain / troubleAfter // its module may just be on its way
+	} else if delay = min(delay, maxPollRetryDelay); t.Source.Kind == state.SourceFinished {
+		delay = maxPollRetryDelay / failureThreshold // its module may be about to be registered
 	}
-	w.At, w.Node, w.Last, w.due = k.l.LogTime(), node, *said, k.l.Clock()+pause
-	// The first reason stays: errors that differ each time would fill the log.
-	if t.Trouble == "" && w.failures >= troubleAfter || t.Trouble != "" && w.failures == 0 {
-		trouble := said.Error
-		if trouble != "" && node != "" {
-			trouble = "on " + node + ": " + trouble
+	w.At, w.Node, w.Last, w.due = k.l.LogTime(), node, *result, k.l.Clock()+delay
+	// Keep the first error, because errors that differ each time would fill the log.
+	if t.LastError == "" && w.failures >= failureThreshold || t.LastError != "" && w.failures == 0 {
+		lastError := result.Error
+		if lastError != "" && node != "" {
+			lastError = "on " + node + ": " + lastError
 		}
-		if trouble != "" {
-			k.l.Log.Warn("a trigger cannot poll", "trigger", t.Name(), "reason", trouble)
+		if lastError != "" {
+			k.l.Log.Warn("a trigger cannot poll", "trigger", t.Name(), "reason", lastError)
 		}
-		_ = k.l.Enqueue(&scheduler.NoteTrouble{Workspace: t.Workspace, Name: t.Name(), Trouble: trouble}, false, func(scheduler.Reply, error) {}) // or the next look does
+		_ = k.l.Enqueue(&scheduler.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(scheduler.Reply, error) {}) // on failure, the next poll retries
 	}
 }
 
-// Watches tells how the latest looks of the triggers of a workspace went, by name.
-func (l *leader) Watches(workspace string) map[string]wire.Watch {
-	k := l.looks
+// Watches returns the status of the latest polls of a workspace's triggers, by name.
+func (l *leader) Watches(workspace string) map[string]wire.PollStatus {
+	k := l.poller
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	all := map[string]wire.Watch{}
-	for key, w := range k.of {
+	all := map[string]wire.PollStatus{}
+	for key, w := range k.states {
 		if key.workspace == workspace {
-			one := w.Watch
+			one := w.PollStatus
 			one.Next = l.LogTime() + max(w.due-l.Clock(), 0).Milliseconds()
 			all[key.name] = one
 		}
@@ -297,32 +306,33 @@ func (l *leader) Watches(workspace string) map[string]wire.Watch {
 	return all
 }
 
-// LookSoon makes the next look of a trigger due.
-func (l *leader) LookSoon(workspace, name string) {
-	l.looks.mu.Lock()
-	if w := l.looks.of[triggerKey{workspace, name}]; w != nil {
-		w.version = -1 // also after a look that is under way
+// PollSoon makes a trigger's next poll due immediately.
+func (l *leader) PollSoon(workspace, name string) {
+	l.poller.mu.Lock()
+	if w := l.poller.states[triggerKey{workspace, name}]; w != nil {
+		w.version = -1 // applies even if a poll is in progress
 	}
-	l.looks.mu.Unlock()
-	l.looks.tick()
+	l.poller.mu.Unlock()
+	l.poller.tick()
 }
 
-// TryLook tells what a trigger would find now. It starts nothing and changes no memory.
-func (l *leader) TryLook(ctx context.Context, t *state.Trigger) (wire.Watch, error) {
-	k, answer := l.looks, make(chan wire.Watch, 1)
+// TestPoll reports what a trigger would find now. It starts nothing and does not change the
+// trigger's state.
+func (l *leader) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatus, error) {
+	k, answer := l.poller, make(chan wire.PollStatus, 1)
 	for {
 		view := l.Store.View()
 		k.mu.Lock()
-		a, why, _ := k.chooseLocked(view, t, cmp.Or(k.of[triggerKey{t.Workspace, t.Name()}], &watch{}))
+		a, why, _ := k.chooseLocked(view, t, cmp.Or(k.states[triggerKey{t.Workspace, t.Name()}], &pollState{}))
 		if a != nil {
 			a.trial = answer
 			k.sendLocked(view, t, a)
 		}
 		k.mu.Unlock()
 		if why != "" {
-			return wire.Watch{At: l.LogTime(), Last: wire.Looked{Error: why}}, nil
+			return wire.PollStatus{At: l.LogTime(), Last: wire.PollResult{Error: why}}, nil
 		}
-		if a != nil || !clock.Pause(ctx, lookTick) {
+		if a != nil || !clock.Pause(ctx, pollTick) {
 			break
 		}
 	}
@@ -330,8 +340,8 @@ func (l *leader) TryLook(ctx context.Context, t *state.Trigger) (wire.Watch, err
 	case w := <-answer:
 		return w, nil
 	case <-ctx.Done():
-		return wire.Watch{}, ctx.Err()
+		return wire.PollStatus{}, ctx.Err()
 	case <-l.ctx.Done():
-		return wire.Watch{}, &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "another node has become the leader meanwhile", Hint: "try again"}
+		return wire.PollStatus{}, &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "another node has become the leader meanwhile", Hint: "try again"}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// archivedRunOf is the archived run that a decision needs, "" if it needs none.
+// archivedRunOf returns the archived run that a decision needs, or "" if it needs none.
 func archivedRunOf(r scheduler.Reply) string {
 	if r.Err != nil && r.Err.Code == scheduler.CodePacked {
 		return r.Err.Details["run"]
@@ -14,8 +14,8 @@ func archivedRunOf(r scheduler.Reply) string {
 	return ""
 }
 
-// restoredFor submits a request again that needed an archived run.
-func (l *leader) restoredFor(run string, p *pending, err error) {
+// retryAfterRestore resubmits a request that needed an archived run.
+func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 	if err == nil {
 		err = l.Enqueue(p.request, false, p.done)
 		if err == nil {
@@ -31,7 +31,7 @@ func (l *leader) restoredFor(run string, p *pending, err error) {
 		Hint: "it is read from the nodes that have its file: try again when they are up"}}, nil)
 }
 
-// archivedFor is the archived run that a wait is for, "" if it is for none.
+// archivedFor returns the archived run that a wait refers to, or "" if there is none.
 func (a *agents) archivedFor(session string, q *wire.Select) string {
 	if a.l.Archiver == nil {
 		return ""
@@ -55,17 +55,18 @@ func (a *agents) archivedFor(session string, q *wire.Select) string {
 	return ""
 }
 
-// selectsAgain goes on with a wait for an archived run. If the run cannot be read, the wait ends with an error.
-func (a *agents) selectsAgain(session string, q *wire.Select, run string, err error) {
+// selectAfterRestore continues a wait for an archived run. If the run cannot be read, the wait ends
+// with an error.
+func (a *agents) selectAfterRestore(session string, q *wire.Select, run string, err error) {
 	if err == nil {
-		a.selects(session, q)
+		a.handleSelect(session, q)
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	k := a.conns[session]
 	if k == nil || a.l.ctx.Err() != nil {
-		return // it asks the next leader
+		return // the agent resends the wait to the next leader
 	}
 	for _, name := range q.Handles {
 		if state.RunOf(name) == run {
@@ -73,7 +74,7 @@ func (a *agents) selectsAgain(session string, q *wire.Select, run string, err er
 				Type: "internal", Message: "run " + run + " is archived and cannot be read now: " + err.Error()}}}})
 		}
 	}
-	if q.Poll { // the end of the answer
+	if q.Poll { // terminates the answer
 		k.conn.Send(&wire.Frame{Nothing: &wire.Nothing{Execution: q.Execution, Number: q.Number}})
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// If an archived run cannot be read, the wait for it ends. So does a poll, which needs the end of the answer.
+// If an archived run cannot be read, the wait for it ends. So does a poll, which needs the end of
+// the answer.
 func TestAWaitForWhatCannotBeReadEnds(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen, Slots: 1})
@@ -22,7 +23,7 @@ func TestAWaitForWhatCannotBeReadEnds(t *testing.T) {
 		t.Fatal("not attached")
 	}
 	q := &wire.Select{Execution: "R:1:1", Number: 7, Handles: []string{"Rother:1:1", "Rold:1:1"}, Poll: true}
-	h.selectsAgain("S1", q, "Rold", errors.New("away"))
+	h.selectAfterRestore("S1", q, "Rold", errors.New("away"))
 	var got []string
 	for len(got) < 3 {
 		frames, err := agent.Recv(t.Context())

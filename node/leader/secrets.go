@@ -11,7 +11,7 @@ import (
 // DefaultWorkspace is the workspace of requests and nodes that name none.
 const DefaultWorkspace = "default"
 
-// secretsFor gives the secrets of an execution: those that its target asks for, as its session has declared it.
+// secretsFor returns the secrets that an execution's target requests, as declared by its session.
 func (c Config) secretsFor(view *state.View, e *state.Execution) (secrets []wire.Secret) {
 	session := view.Session(e.Session)
 	if session == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSecretsForExecutions: an execution gets what its target asks for, from the nearest workspace, or a sentence that says what to do.
+// TestSecretsForExecutions: an execution gets what its target asks for, from the nearest workspace,
+// or a sentence that says what to do.
 func TestSecretsForExecutions(t *testing.T) {
 	t.Parallel()
 	newVault := func(key byte) *vault.Vault {

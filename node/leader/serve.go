@@ -25,7 +25,7 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
-	go func() { // a full queue ends the connection, even while the agent reads nothing
+	go func() { // a full queue ends the connection, even if the agent is not reading
 		select {
 		case <-s.Done():
 			cancel()
@@ -40,7 +40,7 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	defer l.Agents.detach(session, s)
 	for {
 		for _, f := range rest {
-			if err := panics.Call(l.Log, "a frame of session "+session, func() { l.frame(ctx, session, s, f) }); err != nil {
+			if err := panics.Call(l.Log, "a frame of session "+session, func() { l.handleFrame(ctx, session, s, f) }); err != nil {
 				return err
 			}
 		}
@@ -50,7 +50,8 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	}
 }
 
-// hello admits the session and reconciles. rest are frames that came along with the first one.
+// hello admits the session and reconciles it. rest holds the frames that arrived with the first
+// one.
 func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []*wire.Frame, err error) {
 	short, cancel := context.WithTimeout(ctx, HelloTimeout)
 	defer cancel()
@@ -70,7 +71,7 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 				answer = &wire.Frame{Fenced: &wire.Fenced{Reason: refused.Message}}
 			}
 			s.Send(answer)
-			_, _ = s.Recv(short) // the agent cuts the connection when it has read this
+			_, _ = s.Recv(short) // the agent closes the connection once it has read this
 		}
 		return nil, nil, err
 	}
@@ -95,12 +96,12 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 	return h, frames[1:], nil
 }
 
-// admit makes the session if it is new, and refuses one that was lost.
+// admit creates the session if it is new, and refuses one that was lost.
 func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
-		l.Agents.renewed(h.Open.Session, l.Awake()) // or its silence would be counted from the beginning of the leadership
+		l.Agents.renewed(h.Open.Session, l.Awake()) // or its silence would count from the start of the leadership
 		var open scheduler.Request = &h.Open
 		if h.By != nil {
 			open = &scheduler.Asked{By: *h.By, Request: open}
@@ -124,13 +125,13 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	return nil
 }
 
-// frame handles one frame of an agent. Nothing here blocks.
-func (l *leader) frame(ctx context.Context, session string, s wire.Conn, f *wire.Frame) {
+// handleFrame handles one frame from an agent. It never blocks.
+func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f *wire.Frame) {
 	switch {
 	case f.Request != nil:
-		l.ask(session, s, f.Request)
+		l.handleRequest(session, s, f.Request)
 	case f.Select != nil:
-		l.Agents.selects(session, f.Select)
+		l.Agents.handleSelect(session, f.Select)
 	case f.Unblock != nil:
 		l.Agents.unblock(session, f.Unblock)
 	case f.Wanted != nil:
@@ -138,9 +139,9 @@ func (l *leader) frame(ctx context.Context, session string, s wire.Conn, f *wire
 	case f.Terminated != nil:
 		l.Agents.terminated(session, f.Terminated.Executions)
 	case f.Looked != nil:
-		l.looks.answered(session, f.Looked)
+		l.poller.answered(session, f.Looked)
 	case f.Probed != nil:
-		l.looks.probed(session, f.Probed)
+		l.poller.probed(session, f.Probed)
 	case f.Renew != nil:
 		heard := l.Awake()
 		go func() {
@@ -153,10 +154,10 @@ func (l *leader) frame(ctx context.Context, session string, s wire.Conn, f *wire
 	}
 }
 
-// ask queues a request of an agent and sends the answer when it is decided.
-func (l *leader) ask(session string, s wire.Conn, q *wire.Ask) {
+// handleRequest queues an agent's request and sends the answer when it is decided.
+func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Ask) {
 	answer := func(reply scheduler.Reply, err error) {
-		if err == nil { // otherwise the leadership ends: the agent asks the next leader
+		if err == nil { // otherwise the leadership is ending; the agent retries with the next leader
 			s.Send(&wire.Frame{Answer: &wire.Answer{ID: q.ID, Reply: reply}})
 		}
 	}

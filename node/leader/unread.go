@@ -9,14 +9,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// unreadTime is how long a stream that a run has returned waits for a client. node/docs/streams.md gives the time to users.
-const unreadTime = 2 * time.Minute
+// unreadTimeout is how long a stream returned by a run waits for a client. It is documented for
+// users in node/docs/streams.md.
+const unreadTimeout = 2 * time.Minute
 
-// visitTime is how long a client counts as a reader after it has asked, so that endUnread sees it.
-const visitTime = 3 * idleLeaseCheck
+// clientReadTTL is how long a client counts as a reader after its request, so that endUnread
+// detects it.
+const clientReadTTL = 3 * idleLeaseCheck
 
-// endUnread ends the writers of streams that nothing reads and nothing can begin to read (scheduler.ReadersOf). Only the duty that checks leases calls
-// it.
+// endUnread ends the writers of streams that have no reader and can gain none
+// (scheduler.ReadersOf). It is called only from the duty that checks leases.
 func (a *agents) endUnread(view *state.View) {
 	unread := map[state.ExecutionID]time.Duration{}
 	for e, session := range a.unreadWriters(view) {
@@ -28,7 +30,7 @@ func (a *agents) endUnread(view *state.View) {
 		case scheduler.ReadersTasks:
 			continue
 		case scheduler.ReadersClients:
-			if a.l.Awake()-since < unreadTime {
+			if a.l.Awake()-since < unreadTimeout {
 				unread[e] = since
 				continue
 			}
@@ -39,14 +41,14 @@ func (a *agents) endUnread(view *state.View) {
 	a.unread = unread
 }
 
-// unreadWriters gives the executions that have returned and still write streams which have no reader, with their sessions. It gives none while the
-// leader may not know all readers.
+// unreadWriters returns the executions that have returned and are still writing streams with no
+// reader, and their sessions. It returns none while the leader's set of readers may be incomplete.
 func (a *agents) unreadWriters(view *state.View) map[state.ExecutionID]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.visits, func(_ string, at time.Duration) bool { return a.l.Awake()-at > visitTime })
+	maps.DeleteFunc(a.clientReads, func(_ string, at time.Duration) bool { return a.l.Awake()-at > clientReadTTL })
 	writers := map[state.ExecutionID]string{}
-	if a.l.Awake()-a.started < reportTime {
+	if a.l.Awake()-a.started < reportGracePeriod {
 		return nil
 	}
 	for session, k := range a.conns {
@@ -60,21 +62,23 @@ func (a *agents) unreadWriters(view *state.View) map[state.ExecutionID]string {
 	return writers
 }
 
-// unreadLocked tells whether an execution has open streams and no reader wants any of them. mu is held.
+// unreadLocked reports whether an execution has open streams and none of them has a reader. The
+// caller must hold mu.
 func (a *agents) unreadLocked(view *state.View, writer state.ExecutionID) (open bool) {
 	for s := range view.StreamsOf(writer.StepID()) {
 		if s.Ending != nil || s.Attempt != writer.Attempt {
 			continue
 		}
 		open = true
-		if _, visited := a.visits[s.ID().String()]; visited || len(a.wants[s.ID().String()]) > 0 {
+		if _, visited := a.clientReads[s.ID().String()]; visited || len(a.wants[s.ID().String()]) > 0 {
 			return false
 		}
 	}
 	return open
 }
 
-// endWriter tells the agent of an execution that its streams will have no more readers, unless one has come meanwhile.
+// endWriter notifies an execution's agent that its streams will have no more readers, unless one
+// has appeared in the meantime.
 func (a *agents) endWriter(view *state.View, writer state.ExecutionID, session string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

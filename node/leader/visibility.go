@@ -15,11 +15,13 @@ import (
 )
 
 const (
-	// A survey waits for surveyTimeout until it can conclude, and then for surveyGrace for the rest.
+	// A survey waits up to surveyTimeout until it can conclude, and then up to surveyGrace for the
+	// remaining answers.
 	surveyTimeout, surveyGrace = 2 * time.Minute, 2 * time.Second
-	// resurvey is the max pause between surveys while a node does not see the directories. Its runs
-	// may be waiting for that, and a trigger does not poll while it is paused or has a backlog.
-	resurvey = 30 * time.Second
+	// resurveyInterval is the maximum time between surveys while a node does not see the
+	// directories. Its runs may be waiting for that, and a trigger does not poll while it is paused
+	// or has a backlog.
+	resurveyInterval = 30 * time.Second
 	// maxVerdictAge is for how long after a survey placement relies on it.
 	maxVerdictAge = 15 * time.Second
 	// probeSchema is the schema number from which agents answer probes.
@@ -27,23 +29,23 @@ const (
 )
 
 // visibility records which nodes see the directories of a file trigger. A share that is not mounted
-// looks like an empty directory, so one node cannot tell; the leader compares the first files that
-// each of them sees, before each poll. looks.mu guards it.
+// is indistinguishable from an empty directory on a single node, so before each poll the leader
+// compares the first files that each node sees. poller.mu guards it.
 type visibility struct {
 	of map[string]scheduler.Visibility // by session
-	// failed has the sessions that count as not seeing the directories only because of an error.
+	// failed holds the sessions that count as not seeing the directories only because of an error.
 	failed map[string]bool
-	// wanted has the sessions for which placement is waiting.
+	// wanted holds the sessions for which placement is waiting.
 	wanted map[string]bool
 	survey *survey // the latest
 	// fresh means that a survey has ended and no poll has followed it.
 	fresh bool
 	// stale means that placement waits for the next survey, because the latest is too old.
 	stale bool
-	// empty means that no node saw a file, so the survey has shown nothing.
+	// empty means that no node saw a file, so the survey was inconclusive.
 	empty bool
-	// problem describes how the nodes differ, and repeats counts the surveys in a row that found one.
-	// hidden means that a node has files which the polls miss.
+	// problem describes how the nodes differ, and repeats counts the surveys in a row that found
+	// one. hidden means that a node has files which the polls miss.
 	problem string
 	hidden  bool
 	repeats int
@@ -59,7 +61,7 @@ type survey struct {
 	ended    bool
 }
 
-func (k *looks) visibilityLocked(key triggerKey) *visibility {
+func (k *poller) visibilityLocked(key triggerKey) *visibility {
 	if k.visible[key] == nil {
 		k.visible[key] = &visibility{of: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
 	}
@@ -67,7 +69,7 @@ func (k *looks) visibilityLocked(key triggerKey) *visibility {
 }
 
 // visibility implements scheduler.Soft.Visibility.
-func (k *looks) visibility(t *state.Trigger, session string) scheduler.Visibility {
+func (k *poller) visibility(t *state.Trigger, session string) scheduler.Visibility {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	v := k.visibilityLocked(triggerKey{t.Workspace, t.Name()})
@@ -82,7 +84,7 @@ func (k *looks) visibility(t *state.Trigger, session string) scheduler.Visibilit
 }
 
 // surveyedLocked reports whether a poll can follow now. If not, it makes sure that a survey runs.
-func (k *looks) surveyedLocked(view *state.View, t *state.Trigger) bool {
+func (k *poller) surveyedLocked(view *state.View, t *state.Trigger) bool {
 	if !t.Source.OnAllNodes() {
 		return true
 	}
@@ -93,19 +95,19 @@ func (k *looks) surveyedLocked(view *state.View, t *state.Trigger) bool {
 	return v.fresh
 }
 
-func (k *looks) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibility) {
+func (k *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibility) {
 	if v.survey != nil && !v.survey.ended {
 		return
 	}
-	able, _, _ := scheduler.Lookers(view, t)
+	candidates, _, _ := scheduler.PollCandidates(view, t)
 	s := &survey{id: rand.Text(), pending: map[string]wire.Conn{}, answers: map[string]*wire.Probed{}, deadline: k.l.Clock() + surveyTimeout}
-	for _, session := range able {
+	for _, session := range candidates {
 		if conn := k.l.Agents.Conn(session.ID); conn != nil {
 			s.sessions, s.pending[session.ID] = append(s.sessions, session), conn
 		}
 	}
 	for session := range v.wanted {
-		if s.pending[session] == nil { // it cannot be asked, because it has other tags or other code
+		if s.pending[session] == nil { // it cannot be probed, because it has other tags or other code
 			v.of[session] = cmp.Or(v.of[session], scheduler.DirectoryVisible)
 		}
 	}
@@ -127,8 +129,9 @@ func (k *looks) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibil
 	}
 }
 
-// tickSurveysLocked ends the surveys whose time is up, and begins those that placement waits for.
-func (k *looks) tickSurveysLocked(view *state.View) {
+// tickSurveysLocked ends the surveys that have timed out, and starts those that placement is
+// waiting for.
+func (k *poller) tickSurveysLocked(view *state.View) {
 	for key, v := range k.visible {
 		t := view.Trigger(key.workspace, key.name)
 		switch s := v.survey; {
@@ -143,15 +146,16 @@ func (k *looks) tickSurveysLocked(view *state.View) {
 			}
 		default:
 			v.fresh = v.fresh && k.l.Clock() < s.deadline
-			if len(v.wanted) > 0 || v.anyMissing() && k.l.Clock() >= s.deadline+resurvey {
+			if len(v.wanted) > 0 || v.anyMissing() && k.l.Clock() >= s.deadline+resurveyInterval {
 				k.beginSurveyLocked(view, t, v)
 			}
 		}
 	}
 }
 
-// probed takes the answer of an agent. One that comes after its survey has ended still counts.
-func (k *looks) probed(session string, answer *wire.Probed) {
+// probed handles an agent's answer to a probe. An answer that arrives after its survey has ended
+// still counts.
+func (k *poller) probed(session string, answer *wire.Probed) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	key := triggerKey{answer.Workspace, answer.Trigger}
@@ -170,8 +174,8 @@ func (k *looks) probed(session string, answer *wire.Probed) {
 	}
 }
 
-// canConclude reports whether a survey can do without its missing answers. A node without the share
-// is the first to answer, so an empty answer says nothing about a node that has no verdict yet.
+// canConclude reports whether a survey can conclude without its missing answers. A node without the
+// share answers first, so an empty answer implies nothing about a node that has no verdict yet.
 func (v *visibility) canConclude() bool {
 	for _, a := range v.survey.answers {
 		if len(slices.Concat(a.Samples...)) > 0 {
@@ -186,24 +190,24 @@ func (v *visibility) anyMissing() bool {
 	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.DirectoryMissing })
 }
 
-func (k *looks) endSurveyLocked(key triggerKey, v *visibility) {
-	before, poller := maps.Clone(v.of), ""
-	if w := k.of[key]; w != nil {
-		poller = w.node
+func (k *poller) endSurveyLocked(key triggerKey, v *visibility) {
+	before, pollingNode := maps.Clone(v.of), ""
+	if w := k.states[key]; w != nil {
+		pollingNode = w.node
 	}
-	v.judge(poller)
+	v.judge(pollingNode)
 	v.stale = false
 	v.survey.ended, v.survey.deadline, v.fresh = true, k.l.Clock()+surveyGrace, true
 	if len(v.wanted) > 0 || !maps.Equal(before, v.of) {
-		k.l.kick() // placement asks again for sessions that are still unknown
+		k.l.kick() // placement queries again for sessions that are still unknown
 	}
 	clear(v.wanted)
 }
 
 // judge compares each answer with the one that most nodes agree with.
-func (v *visibility) judge(poller string) {
+func (v *visibility) judge(pollingNode string) {
 	s := v.survey
-	best := s.reference(poller)
+	best := s.reference(pollingNode)
 	var reference *wire.Probed
 	if best != nil {
 		reference = s.answers[best.ID]
@@ -218,7 +222,7 @@ func (v *visibility) judge(poller string) {
 			delete(v.of, session.ID)
 		}
 		switch a := s.answers[session.ID]; {
-		case reference == nil: // all have failed, and the poll is going to say why
+		case reference == nil: // all failed; the poll will report why
 			v.of[session.ID] = scheduler.DirectoryVisible
 		case a == nil:
 			v.failed[session.ID] = v.of[session.ID] == scheduler.VisibilityUnknown
@@ -248,8 +252,8 @@ func (v *visibility) judge(poller string) {
 	}
 }
 
-// reference returns the session whose files the most nodes see, nil if no node could list them.
-func (s *survey) reference(poller string) (best *state.Session) {
+// reference returns the session whose files the most nodes see, or nil if no node could list them.
+func (s *survey) reference(pollingNode string) (best *state.Session) {
 	var top []int
 	for _, session := range s.sessions {
 		a := s.answers[session.ID]
@@ -265,7 +269,7 @@ func (s *survey) reference(poller string) (best *state.Session) {
 				}
 			}
 		}
-		if session.Node == poller {
+		if session.Node == pollingNode {
 			stays = 1
 		}
 		if score := []int{agreeing, files, stays}; slices.Compare(score, top) > 0 {
@@ -289,16 +293,17 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(path string) bool { return slices.Contains(b, path) })
 }
 
-// annotate adds to the result of a poll how the nodes differ. A file that arrives or leaves during a
-// survey makes a difference, too, so it takes several surveys in a row.
-func (v *visibility) annotate(said *wire.Looked, surveys int) {
+// annotate adds the differences between nodes to a poll result. A file that is added or removed
+// during a survey also causes a difference, so the difference must persist for the given number of
+// consecutive surveys.
+func (v *visibility) annotate(result *wire.PollResult, surveys int) {
 	if v == nil || v.problem == "" || v.repeats < surveys {
 		return
 	}
 	text := "the nodes see different folders: " + v.problem + ". Mount the share on all of them, or give node="
-	if v.hidden && said.Error == "" {
-		said.Error = text
+	if v.hidden && result.Error == "" {
+		result.Error = text
 	} else {
-		said.Warning = text
+		result.Warning = text
 	}
 }

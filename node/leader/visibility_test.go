@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// surveyOf has the answers of the nodes a, b and c, such as "x y||!": files, none, or an error. "?" is
-// no answer.
+// surveyOf has the answers of the nodes a, b and c, such as "x y||!": files, none, or an error. "?"
+// is no answer.
 func surveyOf(answers string) *survey {
 	s := &survey{answers: map[string]*wire.Probed{}}
 	for i, answer := range strings.Split(answers, "|") {
@@ -57,7 +57,7 @@ func TestWhichNodesSeeADirectory(t *testing.T) {
 				seeing += s.ID
 			}
 		}
-		var said wire.Looked
+		var said wire.PollResult
 		v.annotate(&said, 2)
 		has := func(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
 		if seeing != c.seeing || !has(said.Warning, c.warning) || !has(said.Error, c.err) {
@@ -81,14 +81,14 @@ func TestANodeWithoutTheShareIsAskedAgainWithoutPolls(t *testing.T) {
 	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
 	put(&state.Trigger{Workspace: "w", Module: "m", Target: "f", Paused: true, Source: state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}}})
 	agents.l.Agents = agents
-	k, key, first := newLooks(agents.l), triggerKey{"w", "m/f"}, surveyOf("x|")
+	k, key, first := newPoller(agents.l), triggerKey{"w", "m/f"}, surveyOf("x|")
 	v := k.visibilityLocked(key)
 	v.survey = first
 	k.endSurveyLocked(key, v)
 	if k.tick(); v.survey != first {
 		t.Error("the next survey follows at once")
 	}
-	now += 2 * resurvey
+	now += 2 * resurveyInterval
 	if k.tick(); v.survey == first {
 		t.Error("no survey follows")
 	}
@@ -98,7 +98,7 @@ func TestPlacementDoesNotRelyOnAnOldSurvey(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	agents, _ := agentsWith(t, func() time.Duration { return now })
-	k, key, trigger := newLooks(agents.l), triggerKey{"w", "m/f"}, &state.Trigger{Workspace: "w", Module: "m", Target: "f"}
+	k, key, trigger := newPoller(agents.l), triggerKey{"w", "m/f"}, &state.Trigger{Workspace: "w", Module: "m", Target: "f"}
 	v := k.visibilityLocked(key)
 	v.survey = surveyOf("x|x")
 	k.endSurveyLocked(key, v)

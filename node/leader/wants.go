@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Wanted notes which item of a stream the readers of a session want next, and sends the lowest of all to the writer. from is nil for a client.
+// Wanted records the stream item that a session's readers need next, and sends the lowest of all
+// sessions' items to the writer. from is nil for a client.
 func (a *agents) Wanted(session string, from wire.Conn, w *wire.Wanted) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -18,18 +19,19 @@ func (a *agents) Wanted(session string, from wire.Conn, w *wire.Wanted) {
 		return // the agent has a newer connection
 	}
 	if from == nil {
-		a.visits[w.Stream] = a.l.Awake()
+		a.clientReads[w.Stream] = a.l.Awake()
 	}
 	view := a.l.Store.View()
 	if !w.Tell {
-		a.wantsLocked(view, session, w.Stream, w.Item)
+		a.setWantLocked(view, session, w.Stream, w.Item)
 	}
 	a.demandLocked(view, w.Stream)
 }
 
-// wantsLocked notes which item the readers of a session want next. Readers of another project cannot see the stream, so its writer does not wait for
-// them. Clients have no session, and the API has checked their project. mu is held.
-func (a *agents) wantsLocked(view *state.View, session, stream string, item int64) {
+// setWantLocked records the item that a session's readers need next. Readers in another project
+// cannot see the stream, so its writer does not wait for them. Clients have no session, and the API
+// has checked their project. The caller must hold mu.
+func (a *agents) setWantLocked(view *state.View, session, stream string, item int64) {
 	id, _ := state.ParseStreamID(stream)
 	s, by := view.Stream(id), view.Session(session)
 	if by != nil && (s == nil || view.Project(s.Workspace) != view.Project(by.Workspace)) {
@@ -38,13 +40,14 @@ func (a *agents) wantsLocked(view *state.View, session, stream string, item int6
 	a.wants.Set(stream, session, item)
 }
 
-// reportTime is how long a new leader waits for the agents to say what their readers want. If it did not know the slowest reader, it would allow the
-// writer too much.
-const reportTime = 2 * time.Second
+// reportGracePeriod is how long a new leader waits for the agents to report what their readers
+// need. Without the slowest reader's position, it would grant the writer too much.
+const reportGracePeriod = 2 * time.Second
 
-// demandLocked tells the writers of streams which items their slowest readers want. mu is held.
+// demandLocked sends each stream's writer the item that its slowest reader needs. The caller must
+// hold mu.
 func (a *agents) demandLocked(view *state.View, streams ...string) {
-	early := a.l.Awake()-a.started < reportTime && !a.completeLocked(view)
+	early := a.l.Awake()-a.started < reportGracePeriod && !a.allConnectedLocked(view)
 	for _, stream := range streams {
 		if early {
 			a.owed[stream] = true
@@ -64,8 +67,9 @@ func (a *agents) demandLocked(view *state.View, streams ...string) {
 	}
 }
 
-// completeLocked tells whether all agents have connected to this leader. mu is held.
-func (a *agents) completeLocked(view *state.View) bool {
+// allConnectedLocked reports whether all agents have connected to this leader. The caller must hold
+// mu.
+func (a *agents) allConnectedLocked(view *state.View) bool {
 	for s := range view.Sessions() {
 		if s.State != state.SessionLost && s.SilentSince == 0 && a.conns[s.ID] == nil {
 			return false
@@ -74,16 +78,17 @@ func (a *agents) completeLocked(view *state.View) bool {
 	return true
 }
 
-// readsLocked notes what all readers of a session want, as the agent says when it connects. mu is held.
-func (a *agents) readsLocked(view *state.View, session string, now map[string]int64) {
+// replaceWantsLocked records what all of a session's readers need, as reported by the agent when it
+// connects. The caller must hold mu.
+func (a *agents) replaceWantsLocked(view *state.View, session string, wants map[string]int64) {
 	streams := slices.Collect(maps.Keys(a.wants))
 	for _, stream := range streams {
 		a.wants.Set(stream, session, -1)
 	}
-	for stream, item := range now {
-		a.wantsLocked(view, session, stream, item)
+	for stream, item := range wants {
+		a.setWantLocked(view, session, stream, item)
 	}
-	streams = slices.AppendSeq(streams, maps.Keys(now))
+	streams = slices.AppendSeq(streams, maps.Keys(wants))
 	for w := range view.AwaitedStreams() {
 		streams = append(streams, w.On)
 	}
@@ -91,9 +96,10 @@ func (a *agents) readsLocked(view *state.View, session string, now map[string]in
 	a.demandLocked(view, slices.Compact(streams)...)
 }
 
-// leavesLocked removes the readers of a session that is lost or out of contact, so that writers do not wait for them. If the session comes back, it says
-// again what they want. mu is held.
-func (a *agents) leavesLocked(view *state.View, session string) {
+// removeReadersLocked removes the readers of a session that is lost or out of contact, so that
+// writers do not wait for them. If the session returns, it reports them again. The caller must hold
+// mu.
+func (a *agents) removeReadersLocked(view *state.View, session string) {
 	for _, stream := range slices.Collect(maps.Keys(a.wants)) {
 		if _, reads := a.wants[stream][session]; reads {
 			a.wants.Set(stream, session, -1)
@@ -102,7 +108,7 @@ func (a *agents) leavesLocked(view *state.View, session string) {
 	}
 }
 
-// demandOwed informs the writers that demandLocked could not inform yet.
+// demandOwed notifies the writers that demandLocked could not notify yet.
 func (a *agents) demandOwed(view *state.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

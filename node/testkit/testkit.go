@@ -1,4 +1,4 @@
-// Package testkit has what the tests of several packages of a node need.
+// Package testkit provides helpers shared by the tests of several node packages.
 package testkit
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Eventually polls until ok.
+// Eventually polls ok until it returns true, and fails the test if that takes longer than limit.
 func Eventually(t *testing.T, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(limit)
@@ -28,7 +28,7 @@ func Eventually(t *testing.T, limit time.Duration, what string, ok func() bool) 
 	}
 }
 
-// MemoryDir is a directory in which syncing costs nothing.
+// MemoryDir returns a temporary directory in which fsync is free.
 func MemoryDir(t testing.TB) string {
 	dir, err := os.MkdirTemp("/dev/shm", "coflux-sim-")
 	if err != nil {
@@ -47,7 +47,7 @@ func Credentials(t testing.TB, node string) *transport.Credentials {
 	return c
 }
 
-// Store gives a state with these rows, and a function that puts others.
+// Store returns a state store with the given rows, and a function that puts more rows.
 func Store(t testing.TB, rows ...state.Row) (*state.Store, func(...state.Row)) {
 	t.Helper()
 	store := state.New()
@@ -73,7 +73,7 @@ func Store(t testing.TB, rows ...state.Row) (*state.Store, func(...state.Row)) {
 	return store, put
 }
 
-// Decider decides requests on a state, as a leader would.
+// Decider returns a function that decides requests on store, as a leader would.
 func Decider(store *state.Store) func(context.Context, scheduler.Request) (scheduler.Reply, error) {
 	var mu sync.Mutex
 	return func(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
@@ -83,7 +83,7 @@ func Decider(store *state.Store) func(context.Context, scheduler.Request) (sched
 	}
 }
 
-// Decide decides requests at a time. None may be refused.
+// Decide decides requests at the time now, and fails the test if any is refused.
 func Decide(t testing.TB, store *state.Store, now time.Time, requests ...scheduler.Request) {
 	t.Helper()
 	for _, r := range requests {
@@ -106,21 +106,21 @@ func decide(store *state.Store, now time.Time, r scheduler.Request) (scheduler.R
 	return reply, err
 }
 
-// Logger is a logger whose text a test reads.
+// Logger returns a logger and the buffer that receives its output.
 func Logger() (hclog.Logger, *bytes.Buffer) {
-	said := new(bytes.Buffer)
-	return hclog.New(&hclog.LoggerOptions{Output: said}), said
+	buf := new(bytes.Buffer)
+	return hclog.New(&hclog.LoggerOptions{Output: buf}), buf
 }
 
-// Next reads frames until one satisfies; nil when the stream ends.
-func Next(t testing.TB, s wire.Conn, is func(*wire.Frame) bool) *wire.Frame {
+// Next reads frames until one satisfies match, and returns it. It returns nil if the stream ends.
+func Next(t testing.TB, s wire.Conn, match func(*wire.Frame) bool) *wire.Frame {
 	for {
 		frames, err := s.Recv(t.Context())
 		if err != nil {
 			return nil
 		}
 		for _, f := range frames {
-			if is(f) {
+			if match(f) {
 				return f
 			}
 		}

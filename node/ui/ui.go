@@ -1,4 +1,5 @@
-// Package ui is the web page of a node, embedded: ES modules without a build step that speak the node's HTTP interface.
+// Package ui embeds a node's web UI: ES modules, without a build step, that use the node's HTTP
+// API.
 package ui
 
 import (
@@ -19,8 +20,9 @@ import (
 //go:embed static
 var static embed.FS
 
-// types are the content types of what is embedded, so that none depends on the machine that serves it.
-var types = map[string]string{
+// contentTypes holds the content types of the embedded files, so that they do not depend on the
+// machine that serves them.
+var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
@@ -30,13 +32,14 @@ var types = map[string]string{
 
 // file is one embedded file, ready to be sent.
 type file struct {
-	body, zipped string
-	kind, etag   string
+	body, zipped      string
+	contentType, etag string
 }
 
-// Handler serves the page at /, the desk at /do/ and their parts, and 404 for anything else. The caller sets the content security policy.
+// Handler serves the web UI at /, the desk at /do/ and their assets, and 404 for anything else. The
+// caller sets the content security policy.
 func Handler() http.Handler {
-	files := sync.OnceValue(load) // a node whose page is never opened needs none of it
+	files := sync.OnceValue(load) // lazily, because a node's web UI may never be opened
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
@@ -62,8 +65,8 @@ func Handler() http.Handler {
 			return
 		}
 		h := w.Header()
-		h.Set("Content-Type", f.kind)
-		h.Set("Cache-Control", "no-cache") // asked about every time, sent only when it has changed
+		h.Set("Content-Type", f.contentType)
+		h.Set("Cache-Control", "no-cache") // revalidated every time, sent only if changed
 		h.Set("ETag", f.etag)
 		h.Set("Vary", "Accept-Encoding")
 		if r.Header.Get("If-None-Match") == f.etag {
@@ -75,11 +78,12 @@ func Handler() http.Handler {
 			h.Set("Content-Encoding", "gzip")
 			body = f.zipped
 		}
-		_, _ = w.Write([]byte(body)) // a client that has gone
+		_, _ = w.Write([]byte(body)) // the client may have disconnected
 	})
 }
 
-// redirect keeps the address relative, unlike that of the library: a proxy may have the page below a path.
+// redirect is like http.Redirect, but keeps the URL relative, because a proxy may serve the web UI
+// under a path prefix.
 func redirect(w http.ResponseWriter, to string) {
 	w.Header().Set("Location", to)
 	w.WriteHeader(http.StatusFound)
@@ -93,26 +97,27 @@ func load() map[string]file {
 		}
 		body, err := fs.ReadFile(static, name)
 		if err == nil && name == "static/index.html" {
-			body, err = preloads(body)
+			body, err = addPreloads(body)
 		}
 		sum := sha256.Sum256(body)
-		files[strings.TrimPrefix(name, "static/")] = file{string(body), zip(body), types[path.Ext(name)], `W/"` + hex.EncodeToString(sum[:8]) + `"`}
+		files[strings.TrimPrefix(name, "static/")] = file{string(body), gzipString(body), contentTypes[path.Ext(name)], `W/"` + hex.EncodeToString(sum[:8]) + `"`}
 		return err
 	})
 	if err != nil {
-		panic(err) // cannot be: it is embedded
+		panic(err) // cannot happen: the files are embedded
 	}
 	return files
 }
 
-// later are the modules that only some views load.
-var later = []string{"static/vendor/dagre.js", "static/vendor/marked.js", "static/vendor/uplot.js"}
+// lazyModules lists the modules that only some views load.
+var lazyModules = []string{"static/vendor/dagre.js", "static/vendor/marked.js", "static/vendor/uplot.js"}
 
-// preloads names the other modules in the page's head, so that a browser asks for them at once and not one import after the other.
-func preloads(page []byte) ([]byte, error) {
+// addPreloads adds preload links for all other modules to the page's head, so that a browser
+// requests them in parallel instead of one import at a time.
+func addPreloads(page []byte) ([]byte, error) {
 	var links bytes.Buffer
 	err := fs.WalkDir(static, "static", func(name string, _ fs.DirEntry, err error) error {
-		if path.Ext(name) == ".js" && !slices.Contains(later, name) && path.Dir(name) != "static/desk" {
+		if path.Ext(name) == ".js" && !slices.Contains(lazyModules, name) && path.Dir(name) != "static/desk" {
 			links.WriteString(`<link rel="modulepreload" href="` + strings.TrimPrefix(name, "static/") + "\">\n")
 		}
 		return err
@@ -120,10 +125,10 @@ func preloads(page []byte) ([]byte, error) {
 	return bytes.Replace(page, []byte("</head>"), append(links.Bytes(), "</head>"...), 1), err
 }
 
-func zip(body []byte) string {
+func gzipString(body []byte) string {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
-	_, _ = w.Write(body) // a buffer takes everything
+	_, _ = w.Write(body) // writing to a buffer cannot fail
 	_ = w.Close()
 	return b.String()
 }

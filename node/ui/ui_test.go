@@ -60,12 +60,14 @@ var (
 	imports    = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
 	named      = regexp.MustCompile(`(?m)^import \{ ([^}]+) \} from "(\.[^"]+)"`)
 	documented = regexp.MustCompile(`"docs/([^"#]+)`)
-	// absolute finds addresses that begin at the host. Those of get, post and follow are made relative by api.js.
+	// absolute finds addresses that begin at the host. Those of get, post and follow are made
+	// relative by api.js.
 	absolute = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
 	linked   = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
 )
 
-// TestPageStandsAlone: everything that it needs is embedded, and nothing in it needs a laxer policy than default-src 'self'.
+// TestPageStandsAlone: everything that it needs is embedded, and nothing in it needs a laxer policy
+// than default-src 'self'.
 func TestPageStandsAlone(t *testing.T) {
 	t.Parallel()
 	files := load()
@@ -73,7 +75,7 @@ func TestPageStandsAlone(t *testing.T) {
 		t.Fatalf("%d files", len(files))
 	}
 	for name, f := range files {
-		if f.kind == "" {
+		if f.contentType == "" {
 			t.Errorf("%s has no content type", name)
 		}
 		ours := path.Dir(name) != "vendor"
@@ -123,7 +125,8 @@ func TestPageStandsAlone(t *testing.T) {
 	}
 }
 
-// TestLibraries compares the libraries with what their makers have published, as static/vendor/libraries.txt says.
+// TestLibraries compares the libraries with what their makers have published, as
+// static/vendor/libraries.txt says.
 func TestLibraries(t *testing.T) {
 	t.Parallel()
 	files := load()

@@ -11,31 +11,34 @@ import (
 	"github.com/coder/websocket"
 )
 
-// These bound the frames that wait in a connection to be sent. If there are more, the connection is cut, and the agent connects again and says what it
-// holds. So one slow agent never holds up the leader (node/RULES.md 8).
+// Limits on the frames queued for sending on a connection. If one is exceeded, the connection is
+// cut, and the agent reconnects and reports what it holds. So one slow agent never blocks the
+// leader (node/RULES.md 8).
 const (
 	MaxQueuedFrames = 8_192
 	maxQueuedBytes  = 16 << 20
 )
 
-// MaxMessage bounds one message between an agent and the leader, in bytes.
+// MaxMessage is the maximum size of a message between an agent and the leader, in bytes.
 const MaxMessage = 64 << 20
 
 var ErrCut = errors.New("the stream was cut")
 
-// Conn is one duplex connection between an agent and the leader. The node's own agent uses the same type over memory.
+// Conn is a duplex connection between an agent and the leader. The node's own agent uses an
+// in-memory implementation.
 type Conn interface {
-	// Send queues a frame without blocking. After a failure, the connection is cut and Send does nothing.
+	// Send queues a frame without blocking. After a failure, the connection is cut and Send does
+	// nothing.
 	Send(*Frame)
-	// Recv gives the next frames; an error means that the connection is cut.
+	// Recv returns the next frames. An error means that the connection is cut.
 	Recv(context.Context) ([]*Frame, error)
-	// Cut ends the connection; frames that were not sent yet are dropped.
+	// Cut closes the connection, and drops any unsent frames.
 	Cut()
-	// Done is closed once the connection is cut.
+	// Done returns a channel that is closed once the connection is cut.
 	Done() <-chan struct{}
 }
 
-// FrameQueue is a bounded queue of frames; all that waits is taken at once.
+// FrameQueue is a bounded queue of frames. Take removes all queued frames at once.
 type FrameQueue struct {
 	mu     sync.Mutex
 	frames []*Frame
@@ -104,7 +107,7 @@ type pipeStream struct{ out, in *FrameQueue }
 
 var _ Conn = (*pipeStream)(nil)
 
-// Pipe gives the two ends of a connection within the process.
+// Pipe returns the two ends of an in-process connection.
 func Pipe() (agent, leader Conn) {
 	up, down := NewFrameQueue(), NewFrameQueue()
 	return &pipeStream{out: up, in: down}, &pipeStream{out: down, in: up}
@@ -173,10 +176,10 @@ func (s *socketStream) Cut() {
 
 func (s *socketStream) Done() <-chan struct{} { return s.out.End }
 
-// Dial opens a connection to the leader's peer port. It does not wait longer than on an open connection, because a leader that hangs accepts connections
-// and answers nothing.
+// Dial opens a connection to the leader's peer port. It uses the same timeout as an open
+// connection, because a hung leader accepts connections but never responds.
 func Dial(ctx context.Context, client *http.Client, url string) (Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, Stalled)
+	ctx, cancel := context.WithTimeout(ctx, StallTimeout)
 	defer cancel()
 	conn, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPClient: client, CompressionMode: websocket.CompressionDisabled})
 	if err != nil {
@@ -185,8 +188,8 @@ func Dial(ctx context.Context, client *http.Client, url string) (Conn, error) {
 	return NewSocketConn(conn), nil
 }
 
-// Stalled is how long an agent waits for an answer before it tries another connection.
-const Stalled = 3 * time.Second
+// StallTimeout is how long an agent waits for a response before it tries another connection.
+const StallTimeout = 3 * time.Second
 
 func (q *FrameQueue) Waiting() int {
 	q.mu.Lock()

@@ -8,22 +8,24 @@ import (
 	"time"
 )
 
-// Fault is something wrong with a machine or its network, while the mesh still works.
+// Fault is a problem with a machine or its network while the mesh still works.
 type Fault struct {
 	Kind string
-	Node string        // the id of the node that it is about
-	Name string        // and its name
-	Text string        // a sentence with what to do
-	For  time.Duration // since it was first seen; clocks may differ
+	Node string        // id of the affected node
+	Name string        // name of the affected node
+	Text string        // a sentence that includes the remedy
+	For  time.Duration // time since it was first observed; a duration, because clocks may differ
 }
 
-// Same tells whether two faults are one that several nodes see, or that is seen again.
+// Same reports whether f and other are the same fault, observed by different nodes or at different
+// times.
 func (f Fault) Same(other Fault) bool { return f.Kind == other.Kind && f.Node == other.Node }
 
-// Together joins what several nodes see, by their ids. What more than one sees comes once. Where nodes accuse each other, the one counts that more
-// nodes accuse: a machine behind a closed firewall hears from none of the others.
-func Together(seen map[string][]Fault) (all []Fault) {
-	accusers := func(kind, node string) (n int) {
+// MergeFaults merges the faults that several nodes observe, given by node id, and removes
+// duplicates. If nodes report each other, it keeps the fault of the node that more nodes report,
+// because a machine behind a closed firewall can reach none of the others.
+func MergeFaults(seen map[string][]Fault) (all []Fault) {
+	reporters := func(kind, node string) (n int) {
 		for _, faults := range seen {
 			if slices.ContainsFunc(faults, Fault{Kind: kind, Node: node}.Same) {
 				n++
@@ -37,7 +39,7 @@ func Together(seen map[string][]Fault) (all []Fault) {
 			switch {
 			case i >= 0:
 				all[i].For = max(all[i].For, f.For)
-			case by == f.Node || accusers(f.Kind, by) <= accusers(f.Kind, f.Node):
+			case by == f.Node || reporters(f.Kind, by) <= reporters(f.Kind, f.Node):
 				all = append(all, f)
 			}
 		}

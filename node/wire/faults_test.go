@@ -24,7 +24,7 @@ func TestTogether(t *testing.T) {
 		"of itself, and of another":  {map[string][]Fault{"b": {clock, udp("a", 1)}}, []Fault{udp("a", 1), clock}},
 		"nothing, from nodes or not": {map[string][]Fault{"a": nil}, nil},
 	} {
-		if diff := cmp.Diff(tt.want, Together(tt.seen)); diff != "" {
+		if diff := cmp.Diff(tt.want, MergeFaults(tt.seen)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}

@@ -1,4 +1,5 @@
-// Package wire has the frames that agents and the leader exchange, and the connections that carry them.
+// Package wire defines the frames that agents and the leader exchange, and the connections that
+// carry them.
 package wire
 
 import (
@@ -12,95 +13,104 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Frame is one message between an agent and the leader: exactly one field is set. This struct lists all messages. The names on the wire are for ever.
+// Frame is one message between an agent and the leader. Exactly one field is set. This struct lists
+// all messages. The wire names must never change.
 type Frame struct {
 	// Agent to leader.
 	Hello      *Hello      `codec:"h,omitempty"`  // first on every connection
-	Request    *Ask        `codec:"q,omitempty"`  // something for the scheduler
+	Request    *Ask        `codec:"q,omitempty"`  // a request for the scheduler
 	Select     *Select     `codec:"s,omitempty"`  // an execution waits, or polls
-	Unblock    *Unblock    `codec:"u,omitempty"`  // it waits no more
-	Terminated *Terminated `codec:"t,omitempty"`  // processes are gone
-	Renew      *Renew      `codec:"rn,omitempty"` // the lease, once a second
-	Looked     *Looked     `codec:"ld,omitempty"` // answers Look
+	Unblock    *Unblock    `codec:"u,omitempty"`  // it has stopped waiting
+	Terminated *Terminated `codec:"t,omitempty"`  // processes have exited
+	Renew      *Renew      `codec:"rn,omitempty"` // renews the lease, once a second
+	Looked     *PollResult `codec:"ld,omitempty"` // answers a Poll
 	Probed     *Probed     `codec:"pd,omitempty"` // answers Probe
-	// Wanted comes from the agents of readers, and the leader sends it on to the agent of the writer.
+	// Wanted is sent by the agents of readers, and the leader forwards it to the agent of the
+	// writer.
 	Wanted *Wanted `codec:"sw,omitempty"`
-	// ReadStream is for the node to which a worker is attached, and never reaches the leader.
+	// ReadStream is handled by the node to which a worker is attached, and never reaches the
+	// leader.
 	ReadStream *ReadStream `codec:"rs,omitempty"`
 	// Leader to agent.
 	Welcome *Welcome `codec:"w,omitempty"`  // answers Hello
-	Assign  *Assign  `codec:"a,omitempty"`  // run this
-	Abort   *Abort   `codec:"b,omitempty"`  // kill this
+	Assign  *Assign  `codec:"a,omitempty"`  // run an execution
+	Abort   *Abort   `codec:"b,omitempty"`  // kill an execution
 	Answer  *Answer  `codec:"n,omitempty"`  // answers Request
 	Outcome *Outcome `codec:"o,omitempty"`  // an execution has its final result, or an input its response
 	Nothing *Nothing `codec:"z,omitempty"`  // answers a polling Select
 	Renewed *Renew   `codec:"rd,omitempty"` // answers Renew
 	Fenced  *Fenced  `codec:"f,omitempty"`  // the session is lost
-	Refused *Refused `codec:"x,omitempty"`  // answers Hello: there is no place for the session now
-	Look    *Look    `codec:"lk,omitempty"` // look for a trigger; only for agents that declare it
+	Refused *Refused `codec:"x,omitempty"`  // answers Hello: the session cannot be admitted now
+	Look    *Poll    `codec:"lk,omitempty"` // poll a trigger; only for agents that declare it
 	Probe   *Probe   `codec:"pb,omitempty"` // list the first files of a trigger; likewise
-	// ValuesKeys are new ones, as in Welcome.
+	// ValuesKeys carries new keys, in the format of Welcome.ValuesKeys.
 	ValuesKeys []byte `codec:"vk,omitempty"`
 	// StreamPart answers ReadStream.
 	StreamPart *StreamPart `codec:"sp,omitempty"`
 }
 
-// Hello is the first frame of a connection: it describes the agent, and lists everything that it holds (node/RULES.md 2 and 3).
+// Hello is the first frame of a connection: it describes the agent, and lists everything that it
+// holds (node/RULES.md 2 and 3).
 type Hello struct {
 	Open scheduler.OpenSession `codec:"o"`
-	// By is the principal whose worker the agent is, nil for that of a node.
+	// By is the principal that runs the worker, or nil for a node's agent.
 	By *scheduler.Principal `codec:"p,omitempty"`
-	// Fresh says that the session has never been welcomed, so the leader may create it. A session that the leader does not know and that is not fresh is
-	// fenced.
+	// Fresh indicates that the session has never been welcomed, so the leader may create it. A
+	// session that is unknown to the leader and is not fresh is fenced.
 	Fresh bool `codec:"f"`
-	// Held are the executions that the agent has accepted and whose result is not known to be committed.
+	// Held lists the executions that the agent has accepted and whose result is not known to be
+	// committed.
 	Held []string `codec:"h,omitempty"`
-	// Ended are those of Held whose process is gone.
+	// Ended lists the executions in Held whose process has exited.
 	Ended []string `codec:"e,omitempty"`
-	// Wants are, by stream, the items that the slowest readers here want next.
+	// Wants holds, by stream, the next item that the agent's slowest reader requests.
 	Wants map[string]int64 `codec:"w,omitempty"`
 }
 
-// Ask carries a request for the scheduler; ID counts up within the session.
+// Ask carries a request for the scheduler. ID increases within the session.
 type Ask struct {
 	ID   uint64 `codec:"i"`
 	Body []byte `codec:"b"`
 }
 
-// Answer to an Ask.
+// Answer is the reply to an Ask.
 type Answer struct {
 	ID    uint64          `codec:"i"`
 	Reply scheduler.Reply `codec:"r"`
 }
 
-// Select says that an execution waits for the first of handles, executions or inputs, to be final.
+// Select reports that an execution is waiting for the first of Handles, which are executions or
+// inputs, to become final.
 type Select struct {
 	Execution string   `codec:"e"`
 	Number    int64    `codec:"n"`
 	Handles   []string `codec:"h"`
-	// Poll asks without waiting: the leader sends the outcomes that are final, in the order of the handles, and then always Nothing.
+	// Poll makes the Select non-blocking: the leader sends the outcomes that are final, in the
+	// order of the handles, always followed by Nothing.
 	Poll bool `codec:"p,omitempty"`
-	// Stream is the stream that an execution without handles waits for, "" if it has returned and waits for its readers.
+	// Stream is the stream that an execution without handles waits for, or "" if it has returned
+	// and waits for its readers.
 	Stream string `codec:"s,omitempty"`
 }
 
-// Unblock withdraws a wait of an execution.
+// Unblock cancels a wait of an execution.
 type Unblock struct {
 	Execution string `codec:"e"`
 	Number    int64  `codec:"n"`
 }
 
-// Wanted says which item of a stream its slowest reader wants next, -1 for none.
+// Wanted reports the next item that a stream's slowest reader requests, or -1 for none.
 type Wanted struct {
 	Stream string `codec:"s"`
 	Item   int64  `codec:"i"`
-	// Tell asks the leader for this, on behalf of the writer.
+	// Tell asks the leader for that item, on behalf of the writer.
 	Tell bool `codec:"t,omitempty"`
-	// Over tells a writer that waits for its readers that none will come.
+	// Over notifies a writer that is waiting for its readers that none will come.
 	Over bool `codec:"o,omitempty"`
 }
 
-// Terminated says that the processes of executions are gone, with their whole groups.
+// Terminated reports that the processes of executions have exited, along with their whole process
+// groups.
 type Terminated struct {
 	Executions []string `codec:"e"`
 }
@@ -108,50 +118,57 @@ type Terminated struct {
 // Renew asks for the lease to be renewed.
 type Renew struct {
 	Seq uint64 `codec:"s"`
-	// Free says, in an answer, that the agent's node is the only voter. No other node can give up what it runs, so its leases do not end.
+	// Free indicates, in a response, that the agent's node is the only voter. No other node can
+	// abandon its executions, so its leases do not expire.
 	Free bool `codec:"f,omitempty"`
 }
 
-// Welcome answers Hello; it counts as the answer to a renewal.
+// Welcome answers Hello. It also counts as the response to a lease renewal.
 type Welcome struct {
 	Term      uint64 `codec:"t"`
 	Workspace string `codec:"w"`
-	// LeaseMS is how long the leader waits for executions of a silent session that have no longer lease.
+	// LeaseMS is how long the leader waits for the executions of an unresponsive session, unless
+	// they have a longer lease.
 	LeaseMS int64 `codec:"l"`
-	// ValuesKeys, of 32 bytes each, are for values that have a secret: the first encrypts them, and all of them open them.
+	// ValuesKeys holds 32-byte keys for values that contain a secret. The first key encrypts, and
+	// any of them decrypts.
 	ValuesKeys []byte `codec:"k,omitempty"`
 	// HashSeed is the PYTHONHASHSEED of the mesh; 0 from an older leader.
 	HashSeed uint32 `codec:"hs,omitempty"`
 }
 
-// Assign gives an execution to the agent.
+// Assign assigns an execution to the agent.
 type Assign struct {
 	Execution string `codec:"e"`
 	Workspace string `codec:"w"`
-	// Code is the deployed code that has the module, "" for the node's own modules.
+	// Code is the deployed code that contains the module, or "" for the node's own modules.
 	Code string `codec:"co,omitempty"`
-	// OtherFiles: its run began with other files of the module than the node has.
+	// OtherFiles indicates that the run started with different files of the module than the node
+	// has.
 	OtherFiles bool          `codec:"of,omitempty"`
 	Module     string        `codec:"m"`
 	Target     string        `codec:"t"`
 	Arguments  []state.Value `codec:"a,omitempty"`
 	TimeoutMS  int64         `codec:"o,omitempty"`
 	Root       bool          `codec:"r,omitempty"`
-	// Edited: a person has replaced arguments. Every node that understands repairs knows the field.
+	// Edited indicates that a user has replaced arguments. Every node that supports repairs
+	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`
-	// RunDurable asks to count equal calls.
+	// RunDurable requests that identical calls be counted.
 	RunDurable bool `codec:"d,omitempty"`
-	// Secrets are those that the target asks for.
+	// Secrets holds the secrets that the target requests.
 	Secrets []Secret `codec:"se,omitempty"`
-	// StepDurable: the execution can be suspended at any moment, and another attempt continues from there.
+	// StepDurable indicates that the execution can be suspended at any moment, and that another
+	// attempt resumes from there.
 	StepDurable bool `codec:"rs,omitempty"`
-	// ScheduledAt is the time for which its run was planned, milliseconds; 0 = for none.
+	// ScheduledAt is the time for which the run was scheduled, in milliseconds, or 0 if there is
+	// none.
 	ScheduledAt int64 `codec:"sa,omitempty"`
-	// Zone is the time zone of the schedule, "" = UTC.
+	// Zone is the time zone of the schedule, or "" for UTC.
 	Zone string `codec:"z,omitempty"`
-	// GPUs are the numbers of those that it may use, among those that its session has.
+	// GPUs lists the indexes of the GPUs that the execution may use, among those of its session.
 	GPUs []int `codec:"g,omitempty"`
-	// Checkpoints are what earlier attempts have left.
+	// Checkpoints holds the checkpoints saved by earlier attempts.
 	Checkpoints []scheduler.CheckpointWrite `codec:"cp,omitempty"`
 	// History is what a step of a durable run replays. An older leader sends none.
 	History *scheduler.History `codec:"hi,omitempty"`
@@ -159,7 +176,7 @@ type Assign struct {
 	Recurrent bool   `codec:"rc,omitempty"`
 	Items     int    `codec:"it,omitempty"`
 	Streams   string `codec:"sm,omitempty"`
-	// Memo: equal calls of the run share one result.
+	// Memo indicates that identical calls in the run share one result.
 	Memo bool `codec:"mo,omitempty"`
 }
 
@@ -167,17 +184,17 @@ type Assign struct {
 type Secret struct {
 	Name  string `codec:"n"`
 	Value string `codec:"v,omitempty"`
-	// Missing says why there is no value, and what to do.
+	// Missing explains why there is no value, and what to do.
 	Missing string `codec:"m,omitempty"`
 }
 
-// Abort orders the agent to kill a process.
+// Abort instructs the agent to kill a process.
 type Abort struct {
 	Execution string `codec:"e"`
 }
 
-// Outcome is the final result that waiters of an execution see, or the response to an input. Unknown means that there is no
-// such execution or input.
+// Outcome is the final result that waiters of an execution see, or the response to an input.
+// Unknown means that there is no such execution or input.
 type Outcome struct {
 	Execution string          `codec:"e"` // or input
 	Result    *state.Result   `codec:"r,omitempty"`
@@ -191,17 +208,19 @@ type Nothing struct {
 	Number    int64  `codec:"n"`
 }
 
-// Fenced tells an agent that its session is lost. The agent kills everything and opens a new session.
+// Fenced notifies an agent that its session is lost. The agent kills everything and opens a new
+// session.
 type Fenced struct {
 	Reason string `codec:"r"`
 }
 
-// Refused tells an agent that there is no place for its session now, and why: it asks again after a while.
+// Refused notifies an agent that its session cannot be admitted now, and why. The agent retries
+// after a while.
 type Refused struct {
 	Reason string `codec:"r"`
 }
 
-// size is the approximate size of the frame on the wire. It only serves to bound memory.
+// size returns the approximate size of the frame on the wire. It is used only to bound memory.
 func (f *Frame) size() int {
 	n := 128
 	switch {
@@ -229,7 +248,7 @@ func (f *Frame) size() int {
 			n += len(v.Data)
 		}
 	case f.Look != nil:
-		for _, m := range f.Look.Memory {
+		for _, m := range f.Look.State {
 			n += 128 + len(m.Value.Data)
 		}
 	case f.Hello != nil:
@@ -265,8 +284,8 @@ func DecodeFrames(data []byte) (frames []*Frame, err error) {
 	return frames, nil
 }
 
-// ReadStream asks the node to which a worker is attached for items of a stream. Number counts these requests. The same number with Over withdraws the
-// request.
+// ReadStream requests items of a stream from the node to which a worker is attached. Number is the
+// sequence number of the request. Sending the same Number with Over set cancels the request.
 type ReadStream struct {
 	Number uint64 `codec:"n"`
 	Stream string `codec:"s,omitempty"`
@@ -284,8 +303,8 @@ type StreamPart struct {
 
 func Millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// HandlesPerRequest keeps a request about many executions well below what fits an entry.
+// HandlesPerRequest keeps a request about many executions well below the size limit of an entry.
 const HandlesPerRequest = 500
 
-// IsHello tells whether a frame begins a connection.
+// IsHello reports whether f is the frame that opens a connection.
 func IsHello(f *Frame) bool { return f.Hello != nil }

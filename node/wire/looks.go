@@ -2,25 +2,28 @@ package wire
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Look asks an agent what is new for a trigger. The agent hands that in with requests of its own, and then answers with Looked.
-type Look struct {
+// Poll asks an agent to poll a trigger. The agent commits what it finds with its own requests, and
+// then responds with a PollResult.
+type Poll struct {
 	ID     string `codec:"i"`
 	Module string `codec:"m"`
 	Target string `codec:"t"`
-	// Code is the deployed code that has the module, "" for the node's own modules.
+	// Code is the deployed code that contains the module, or "" for the node's own modules.
 	Code string `codec:"c,omitempty"`
-	// Source, Version and Memory are those of the trigger.
-	Source  state.Source   `codec:"s"`
-	Version int64          `codec:"v"`
-	Memory  []state.Memory `codec:"me,omitempty"`
-	Secrets []Secret       `codec:"se,omitempty"`
-	// Now is log time, milliseconds.
+	// Source, Version and Memory are the trigger's source, version and state.
+	Source  state.Source             `codec:"s"`
+	Version int64                    `codec:"v"`
+	State   []state.TriggerStatePart `codec:"me,omitempty"`
+	Secrets []Secret                 `codec:"se,omitempty"`
+	// Now is the log time in milliseconds.
 	Now int64 `codec:"n"`
-	// Trial hands in nothing: the look only says what it would find.
+	// Trial makes the poll a dry run: it commits nothing, and only reports what it would find.
 	Trial bool `codec:"tr,omitempty"`
-	// Hold starts no runs for files, because the leader does not know yet which nodes see them.
+	// Hold prevents runs from starting for files, because the leader has not yet determined which
+	// nodes see them.
 	Hold bool `codec:"h,omitempty"`
-	// UpgradedAt is the log time at which the first node got a version after 0.1.0, 0 if it is unknown.
+	// UpgradedAt is the log time at which the first node got a version after 0.1.0, 0 if it is
+	// unknown.
 	UpgradedAt int64 `codec:"u,omitempty"`
 }
 
@@ -32,7 +35,7 @@ type Probe struct {
 	Source    state.Source `codec:"s"`
 }
 
-// Probed has the first matching paths for each pattern that is not in S3, or an error.
+// Probed holds the first matching paths for each pattern that is not in S3, or an error.
 type Probed struct {
 	ID        string     `codec:"i"`
 	Workspace string     `codec:"w"`
@@ -41,35 +44,38 @@ type Probed struct {
 	Error     string     `codec:"e,omitempty"`
 }
 
-// Looked says how a look went.
-type Looked struct {
+// PollResult is the result of a Poll.
+type PollResult struct {
 	ID string `codec:"i"`
-	// Error says why it failed, or why a part of it did. Outdated says that it did not count, because the trigger has changed meanwhile.
+	// Error is the reason why the poll, or a part of it, failed. Outdated indicates that the poll
+	// was discarded, because the trigger changed in the meantime.
 	Error    string `codec:"e,omitempty"`
 	Outdated bool   `codec:"o,omitempty"`
-	// Runs is how many it has asked for, and Found describes the first of them.
+	// Runs is the number of runs that the poll requested, and Found describes the first of them.
 	Runs  int      `codec:"r,omitempty"`
 	Found []string `codec:"f,omitempty"`
-	// Waits says what it waits for, and Notes what else people may wonder about.
+	// Waits describes what the trigger is waiting for, and Notes explains anything else that users
+	// may wonder about.
 	Waits string   `codec:"w,omitempty"`
 	Notes []string `codec:"n,omitempty"`
-	// Output has the last lines that a function has printed, and its traceback.
+	// Output holds the last lines that a function printed, and its traceback.
 	Output []string `codec:"p,omitempty"`
-	// AgainMS is how soon another look is worth it; 0 = as usual.
+	// AgainMS is how soon another poll is worthwhile, or 0 for the regular polling interval.
 	AgainMS int64 `codec:"a,omitempty"`
-	// Held means that files were ready, and Look.Hold has kept them from getting runs.
+	// Held indicates that files were ready, but Poll.Hold kept them from getting runs.
 	Held bool `codec:"h,omitempty"`
-	// Warning is something that needs attention, although the poll has succeeded.
+	// Warning describes something that needs attention, although the poll succeeded.
 	Warning string `codec:"wa,omitempty"`
 }
 
-// Watch is what the leader knows of the looks of a trigger. Times are log time, milliseconds.
-type Watch struct {
-	// Last is how the latest look went, At when that was, 0 for never, and Node the name of the one that looked.
-	Last Looked
+// PollStatus is the leader's record of the polls of a trigger. Times are log time in milliseconds.
+type PollStatus struct {
+	// Last is the result of the latest poll, At is its time, or 0 if there was none, and Node is
+	// the name of the node that polled.
+	Last PollResult
 	At   int64
 	Node string
-	// Looking says that a look is under way. Otherwise, the next one is due at Next.
+	// Looking indicates that a poll is in progress. Otherwise, the next one is due at Next.
 	Looking bool
 	Next    int64
 }

@@ -1,9 +1,10 @@
 package wire
 
-// Wants are the items that readers want next, by stream and reader. For an agent, the readers are executions; for the leader, they are sessions.
+// Wants holds the next item that each reader requests, by stream and reader. For an agent, the
+// readers are executions; for the leader, they are sessions.
 type Wants[Reader comparable] map[string]map[Reader]int64
 
-// Set notes what a reader wants next, -1 for nothing.
+// Set records the next item that a reader requests, or -1 for none.
 func (w Wants[Reader]) Set(stream string, r Reader, item int64) {
 	if item < 0 {
 		if delete(w[stream], r); len(w[stream]) == 0 {
@@ -17,7 +18,8 @@ func (w Wants[Reader]) Set(stream string, r Reader, item int64) {
 	w[stream][r] = item
 }
 
-// Lowest is what the slowest reader of a stream wants, -1 if none wants anything.
+// Lowest returns the next item that the slowest reader of a stream requests, or -1 if there is no
+// request.
 func (w Wants[Reader]) Lowest(stream string) int64 {
 	lowest := int64(-1)
 	for _, item := range w[stream] {
@@ -28,7 +30,7 @@ func (w Wants[Reader]) Lowest(stream string) int64 {
 	return lowest
 }
 
-// All gives the lowest of each stream.
+// All returns the result of Lowest for each stream.
 func (w Wants[Reader]) All() map[string]int64 {
 	out := map[string]int64{}
 	for stream := range w {
@@ -37,19 +39,20 @@ func (w Wants[Reader]) All() map[string]int64 {
 	return out
 }
 
-// Credit says how many items a stream may have in all.
+// Credit limits the total number of items that a stream may have, for backpressure.
 type Credit struct {
-	Buffer  *int64 // how many it may have beyond what its slowest reader wants; nil = any number
-	Granted int64  // that the process may make already
+	Buffer  *int64 // items allowed beyond the slowest reader's request; nil means unlimited
+	Granted int64  // items that the process may already produce
 }
 
-// Grant gives how many more items the process may make when the slowest reader wants the given one next. Granted items cannot be taken back.
+// Grant returns how many more items the process may produce when the slowest reader requests item
+// wanted next. Granted credit cannot be revoked.
 func (c *Credit) Grant(wanted int64) (more int64) {
 	if c.Buffer == nil {
 		return 0 // the process needs no credit
 	}
-	const plenty = 1 << 60 // sums of two are numbers, too
-	more = max(min(wanted, plenty)+1+min(*c.Buffer, plenty)-c.Granted, 0)
+	const maxCredit = 1 << 60 // so that a sum of two cannot overflow
+	more = max(min(wanted, maxCredit)+1+min(*c.Buffer, maxCredit)-c.Granted, 0)
 	c.Granted += more
 	return more
 }

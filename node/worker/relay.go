@@ -12,8 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Relay sends the frames of an agent that is attached to this node on to the leader, and back, until either connection ends. Then the agent connects
-// again. The agent is not a node: it may only speak for its own session, in the project of its connection, and with the rights of its token.
+// Relay forwards frames between an agent that is attached to this node and the leader, until either
+// connection ends. The agent then reconnects. The agent is not a node: it may act only for its own
+// session, in the project of its connection, and with the permissions of its token.
 func Relay(ctx context.Context, project string, by scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source) error {
 	defer agent.Cut()
 	ctx, cancel := context.WithCancel(ctx)
@@ -66,7 +67,7 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 				reads.Read(ctx, f.ReadStream)
 				continue
 			}
-			refusal, err := own(f, session)
+			refusal, err := authorizeFrame(f, session)
 			if err != nil {
 				return err
 			}
@@ -82,8 +83,9 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 	}
 }
 
-// own refuses a frame that an attached agent has no right to send. If this node is too old to know a request, own gives the answer to it.
-func own(f *wire.Frame, session string) (answer *wire.Frame, err error) {
+// authorizeFrame returns an error for a frame that an attached agent is not allowed to send. If
+// this node is too old to recognize a request, it returns the response to that request.
+func authorizeFrame(f *wire.Frame, session string) (answer *wire.Frame, err error) {
 	switch {
 	case f.Hello != nil:
 		return nil, errors.New("hello was said twice on one stream")

@@ -125,7 +125,8 @@ func TestRelayRefuses(t *testing.T) {
 	}
 }
 
-// TestRelayAnswersNewerRequests: the node cannot tell in whose name they are made, so it passes none on.
+// TestRelayAnswersNewerRequests: the node cannot tell in whose name they are made, so it passes
+// none on.
 func TestRelayAnswersNewerRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -162,7 +163,8 @@ func TestRelayWithoutLeader(t *testing.T) {
 	})
 }
 
-// TestMessagesWithoutFrames: a client may send anything. A message without a frame ends the connection, and nothing else.
+// TestMessagesWithoutFrames: a client may send anything. A message without a frame ends the
+// connection, and nothing else.
 func TestMessagesWithoutFrames(t *testing.T) {
 	t.Parallel()
 	for name, data := range map[string][]byte{

@@ -21,9 +21,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// dial opens the connection to the node. A refusal that another try would not change ends the worker.
+// dial opens the connection to the node. A refusal that a retry would not change halts the worker.
 func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, wire.Stalled)
+	ctx, cancel := context.WithTimeout(ctx, wire.StallTimeout)
 	defer cancel()
 	at, header, hc := w.cfg.Client.WorkerStream()
 	conn, res, err := websocket.Dial(ctx, at, &websocket.DialOptions{HTTPClient: hc, HTTPHeader: header,
@@ -42,9 +42,10 @@ func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 	return nil, fmt.Errorf("open the stream to the node: %w", err)
 }
 
-// tellSupervisor gives the supervisor the statement that it sends when this process has died: that nothing of the present session is alive. The
-// supervisor does not speak TLS, so behind TLS the leases have to run out.
-func (w *Worker) tellSupervisor() {
+// setDeathReport gives the supervisor the request that it sends if this process dies, which reports
+// that no process of the current session is alive. The supervisor does not support TLS, so behind
+// TLS the leases have to expire.
+func (w *Worker) setDeathReport() {
 	u, err := url.Parse(w.cfg.Client.Base)
 	if err != nil || u.Scheme != "http" {
 		return
@@ -56,7 +57,7 @@ func (w *Worker) tellSupervisor() {
 	if client.IsLocalhost(u.Hostname()) {
 		address = net.JoinHostPort("127.0.0.1", portOf(address))
 	}
-	body, _ := json.Marshal(map[string]string{"sessionId": w.agent.Session()}) // strings marshal
+	body, _ := json.Marshal(map[string]string{"sessionId": w.agent.Session()}) // marshaling strings cannot fail
 	_, header, _ := w.cfg.Client.WorkerStream()
 	header.Set("Content-Type", "application/json")
 	text := "POST /api/worker_died HTTP/1.1\r\nHost: " + u.Host + "\r\nConnection: close\r\n"
@@ -72,18 +73,20 @@ func portOf(address string) string {
 	return port
 }
 
-// remoteBlobs are the mesh's blobs as a worker sees them: all behind one node, which copies them to others by itself.
+// remoteBlobs is a worker's view of the mesh's blobs: they are all behind one node, which
+// replicates them to the others.
 type remoteBlobs struct{ client *client.Client }
 
 var _ blob.Peers = remoteBlobs{}
 
-// Live is the node. Its name does not matter.
+// Live returns the node, whose name does not matter.
 func (remoteBlobs) Live() []string { return []string{"the node"} }
 
-// VotersMajority is two here: the worker's own copy and that of the node, which answers once the mesh has enough.
+// VotersMajority returns 2: the worker's own copy and that of the node, which responds once the
+// mesh has enough copies.
 func (remoteBlobs) VotersMajority() int { return 2 }
 
-// Put hands a blob over; the node answers when a majority of the voters has it.
+// Put uploads a blob. The node responds once a majority of the voters has it.
 func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.ReadCloser, error)) error {
 	body, err := open()
 	if err != nil {
@@ -108,14 +111,15 @@ func (r remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, err
 	return body, err
 }
 
-// workerBlobs are the mesh's blobs as an agent-only process sees them.
+// workerBlobs is the blob store of an agent-only process.
 type workerBlobs struct {
 	*blob.Mesh
 	local  *blob.Local
 	client *client.Client
 }
 
-// Path leases the local copy, so that dropUnused does not remove it while an execution has it.
+// Path leases the local copy of a blob and returns its path, so that dropUnused does not remove it
+// while an execution uses it.
 func (b workerBlobs) Path(ctx context.Context, key string) (string, error) {
 	if _, err := b.local.Hold(ctx, []string{key}); err != nil {
 		return "", err
@@ -123,11 +127,12 @@ func (b workerBlobs) Path(ctx context.Context, key string) (string, error) {
 	return b.Mesh.Path(ctx, key)
 }
 
-// trimEvery is how often a worker looks for copies that it does not need any more.
-const trimEvery = 10 * time.Minute
+// trimInterval is how often a worker checks for blob copies that it no longer needs.
+const trimInterval = 10 * time.Minute
 
-// dropUnused removes copies of blobs that were not used for the time of a lease, while nothing runs that could have been given their files:
-// the mesh has its own.
+// dropUnused removes local copies of blobs that have been unused for the duration of a lease; the
+// mesh has its own copies. It does so only while nothing is running that could have been given
+// their files.
 func dropUnused(ctx context.Context, local *blob.Local, idle func() bool) (removed int, err error) {
 	for key, err := range local.Unleased() {
 		if err != nil || !idle() {
@@ -145,7 +150,7 @@ func dropUnused(ctx context.Context, local *blob.Local, idle func() bool) (remov
 }
 
 func (w *Worker) trimBlobs(ctx context.Context) {
-	for clock.Pause(ctx, trimEvery) {
+	for clock.Pause(ctx, trimInterval) {
 		removed, err := dropUnused(ctx, w.local, w.agent.IdleNow)
 		if err != nil {
 			w.log.Warn("copies of blobs that are not needed stay", "error", err)
@@ -158,8 +163,8 @@ func (w *Worker) trimBlobs(ctx context.Context) {
 
 // Hold asks the node to lease blobs.
 func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
-	for some := range slices.Chunk(keys, holdAtOnce) {
-		err := b.client.HoldBlobs(ctx, some)
+	for batch := range slices.Chunk(keys, holdBatchSize) {
+		err := b.client.HoldBlobs(ctx, batch)
 		var refused *client.Error
 		if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
 			return fmt.Errorf("%w: %s", blob.ErrNotFound, refused.Message)
@@ -171,8 +176,8 @@ func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// holdAtOnce is how many blobs a worker names in one request for leases.
-const holdAtOnce = 5000
+// holdBatchSize is the maximum number of blobs in one lease request of a worker.
+const holdBatchSize = 5000
 
 // isRejected reports whether the node has refused a batch of log lines or metrics for its content,
 // so that a retry would fail too.

@@ -25,64 +25,64 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Config has the settings of a worker, and the client for its node.
+// Config holds the settings of a worker, and the client for its node.
 type Config struct {
 	modules.Settings
-	// Client reaches the node, by its HTTP port alone.
+	// Client connects to the node, using only its HTTP port.
 	Client *client.Client
-	// DrainTimeout is how long a stopping worker waits for its executions; 0 = for ever.
+	// DrainTimeout is how long a stopping worker waits for its executions. Zero means no limit.
 	DrainTimeout time.Duration
 }
 
-// complete adds the settings that a worker does not need from outside.
-func (c Config) complete() Config {
-	c.Project = "default" // the node knows the right one
+// withDefaults fills in the settings that a worker's caller need not provide.
+func (c Config) withDefaults() Config {
+	c.Project = "default" // the node sets the actual project
 	c.Linger = cmp.Or(c.Linger, modules.DefaultLinger)
 	return c
 }
 
-// Validate returns an error with one sentence if the configuration cannot be used.
+// Validate returns a one-sentence error if the configuration is invalid.
 func (c Config) Validate() error {
 	if c.DrainTimeout < 0 {
 		return fmt.Errorf("--drain-timeout %s is negative: give 0 for no limit, or a duration such as 30s", c.DrainTimeout)
 	}
-	err := c.complete().Settings.Validate()
+	err := c.withDefaults().Settings.Validate()
 	if err == nil {
 		return nil
 	}
-	words := strings.NewReplacer("--repo ", "the module ", "--blob-threshold ", "blobs.threshold (COFLUX_BLOBS_THRESHOLD) ")
-	return errors.New(words.Replace(err.Error())) // no flags here
+	replacer := strings.NewReplacer("--repo ", "the module ", "--blob-threshold ", "blobs.threshold (COFLUX_BLOBS_THRESHOLD) ")
+	return errors.New(replacer.Replace(err.Error())) // a worker does not have these flags
 }
 
-// Worker is an agent as a process of its own. It neither gossips nor votes, keeps nothing after its end, and reaches the mesh through the HTTP port of
-// one node.
+// Worker is an agent that runs as its own process. It neither gossips nor votes, keeps nothing
+// after it exits, and reaches the mesh through the HTTP port of one node.
 type Worker struct {
 	cfg   Config
 	log   hclog.Logger
-	id    string          // for the mesh, the id of a node
+	id    string          // serves as its node id in the mesh
 	temp  *pyexec.TempDir // all its files
 	local *blob.Local
 	pool  *pyexec.Pool
 	agent *agent.Agent
 	logs  *logs.Queue
-	// metrics are the metrics of its executions, on their way to the node.
+	// metrics queues the metrics of its executions for the node.
 	metrics *logs.Queue
-	// registered last by this start.
+	// registered holds the manifests that this process registered last.
 	registered []scheduler.ModuleManifest
 
-	run   context.Context
-	end   context.CancelFunc
-	wg    sync.WaitGroup
-	fatal chan error
-	once  sync.Once
+	runCtx    context.Context
+	cancelRun context.CancelFunc
+	wg        sync.WaitGroup
+	fatal     chan error
+	once      sync.Once
 }
 
-// New prepares a worker; nothing runs yet.
+// New returns a worker without starting it.
 func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
-	cfg = cfg.complete()
+	cfg = cfg.withDefaults()
 	timezones.Refresh()
 	w := &Worker{cfg: cfg, log: logger, id: scheduler.WorkerPrefix + strings.ToLower(rand.Text()), fatal: make(chan error, 1)}
-	w.run, w.end = context.WithCancel(context.Background())
+	w.runCtx, w.cancelRun = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
 			w.release()
@@ -116,29 +116,29 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		Log:         logger.Named("agent"),
 		Clock:       clock.Boot,
 		Dial:        w.dial,
-		Announce:    w.tellSupervisor,
+		Announce:    w.setDeathReport,
 	})
 	return w, nil
 }
 
-// Start imports the modules and begins to connect. It fails when there is nothing to serve.
+// Start imports the modules and starts connecting. It fails if there is nothing to serve.
 func (w *Worker) Start(ctx context.Context) error {
-	w.wg.Go(func() { w.logs.Run(w.run) })
-	w.wg.Go(func() { w.metrics.Run(w.run) })
-	w.wg.Go(func() { w.trimBlobs(w.run) })
-	w.tellSupervisor()
+	w.wg.Go(func() { w.logs.Run(w.runCtx) })
+	w.wg.Go(func() { w.metrics.Run(w.runCtx) })
+	w.wg.Go(func() { w.trimBlobs(w.runCtx) })
+	w.setDeathReport()
 	if err := w.pool.Start(ctx); err != nil {
 		return err
 	}
 	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, Changed: w.discovered, Hopeless: modules.NoTargets, Halt: w.halt}
-	if err := s.Start(ctx, w.run, &w.wg); err != nil {
+	if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
 		return err
 	}
 	w.agent.Start()
 	return nil
 }
 
-// discovered is called with what the modules offer now.
+// discovered is called with what the modules currently offer.
 func (w *Worker) discovered(d pyexec.Discovery) {
 	modules.Log(w.log, d)
 	var registered []scheduler.ModuleManifest
@@ -148,10 +148,11 @@ func (w *Worker) discovered(d pyexec.Discovery) {
 	w.agent.Declare(modules.Declared(d), registered)
 }
 
-// Up is closed when the mesh has the targets and the workflows.
+// Up returns a channel that is closed once the mesh has the worker's targets and workflows.
 func (w *Worker) Up() <-chan struct{} { return w.agent.Offered() }
 
-// Wait returns why the worker cannot go on; never after Stop.
+// Wait blocks until the worker cannot continue, and returns the reason. It never returns after
+// Stop.
 func (w *Worker) Wait() error { return <-w.fatal }
 
 func (w *Worker) halt(err error) {
@@ -161,7 +162,8 @@ func (w *Worker) halt(err error) {
 	}
 }
 
-// Stop waits for the executions, as long as DrainTimeout and ctx allow, and ends.
+// Stop waits for the executions, as long as DrainTimeout and ctx allow, and then shuts the worker
+// down.
 func (w *Worker) Stop(ctx context.Context) error {
 	var err error
 	w.once.Do(func() {
@@ -181,16 +183,16 @@ func (w *Worker) Stop(ctx context.Context) error {
 		}
 		w.logs.Flush(kill)
 		w.metrics.Flush(kill)
-		w.end()
+		w.cancelRun()
 		w.wg.Wait()
 		w.release()
 	})
 	return err
 }
 
-// release gives back what New took.
+// release frees the resources that New acquired.
 func (w *Worker) release() {
-	w.end()
+	w.cancelRun()
 	if w.local != nil {
 		w.local.Close()
 	}

@@ -1,5 +1,6 @@
-// Package confine says what processes of Python may do: as which Unix user they run, and how much memory, processor time and how many open
-// files they may use.
+// Package confine restricts Python processes: the Unix user they run as, and how much memory, CPU
+// time and how many open files they may use.
 //
-// It is no sandbox. It keeps the keys of a node away from workflows that run as another user, and a greedy execution away from the others.
+// It is not a sandbox. It protects a node's keys from workflows that run as another user, and other
+// executions from one that uses too many resources.
 package confine

@@ -21,12 +21,12 @@ func RemoveTree(dir string) error {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		_ = AsOwner(path, func() error { return removeOwned(path) }) // an error shows in the last line
+		_ = AsOwner(path, func() error { return removeOwned(path) }) // the final RemoveAll reports any error
 	}
 	return os.RemoveAll(dir)
 }
 
-// removeOwned removes a directory even if the execution has taken the right to read it from itself.
+// removeOwned removes a directory even if the execution has removed its own read permission.
 func removeOwned(dir string) error {
 	if os.RemoveAll(dir) == nil {
 		return nil
@@ -34,7 +34,7 @@ func removeOwned(dir string) error {
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		// Called before the directory is read, and once more with an error if it cannot be.
 		if e != nil && e.IsDir() && err == nil {
-			if info, err := e.Info(); err == nil && info.Mode()&0o700 != 0o700 { // others may have files in it, and need theirs
+			if info, err := e.Info(); err == nil && info.Mode()&0o700 != 0o700 { // others may have files in it and need their permissions
 				os.Chmod(path, 0o700)
 			}
 		}
@@ -44,21 +44,22 @@ func removeOwned(dir string) error {
 	for _, e := range entries {
 		os.RemoveAll(filepath.Join(dir, e.Name()))
 	}
-	return os.Remove(dir) // RemoveAll reads the directory above, which the owner may have no right to
+	return os.Remove(dir) // RemoveAll reads the parent, which the owner may not be allowed to do
 }
 
-// Do calls f with the user's rights to files. Everything that happens to files which the user's processes name or own goes through it. Otherwise an
-// execution could have the node read its own keys, or write anywhere. The rights are those of one thread, so f must not leave work to other goroutines.
+// Do calls f with the user's file permissions. All access to files that the user's processes name
+// or own goes through it. Otherwise an execution could make the node read its own keys, or write
+// anywhere. The permissions apply to one thread, so f must not delegate work to other goroutines.
 func (u *User) Do(f func() error) error {
 	if u == nil {
 		return f()
 	}
-	return withRights(u.UID, u.GID, u.Groups, f)
+	return withFileIDs(u.UID, u.GID, u.Groups, f)
 }
 
-// withRights changes what Linux checks when a thread opens files, and nothing else of its identity, so that the user cannot send
-// signals to it meanwhile.
-func withRights(uid, gid int, groups []int, f func() error) (err error) {
+// withFileIDs calls f with the given file system credentials on the current thread. The rest of the
+// thread's identity is unchanged, so that the user cannot send it signals meanwhile.
+func withFileIDs(uid, gid int, groups []int, f func() error) (err error) {
 	own, err := unix.Getgroups()
 	if err != nil {
 		return fmt.Errorf("the groups of this program cannot be read: %w", err)
@@ -70,7 +71,7 @@ func withRights(uid, gid int, groups []int, f func() error) (err error) {
 	}
 	defer func() {
 		if back := errors.Join(unix.Setgroups(own), setFileIDs(os.Geteuid(), os.Getegid())); back != nil {
-			panic(back) // the thread must do nothing more with the rights of another user
+			panic(back) // the thread must not continue with another user's permissions
 		}
 	}()
 	if err := setFileIDs(uid, gid); err != nil {
@@ -82,7 +83,7 @@ func withRights(uid, gid int, groups []int, f func() error) (err error) {
 func setFileIDs(uid, gid int) error {
 	unix.SetfsgidRetGid(gid)
 	unix.SetfsuidRetUid(uid)
-	// The calls tell only what was before.
+	// These calls return only the previous IDs.
 	nowGID, _ := unix.SetfsgidRetGid(-1)
 	nowUID, _ := unix.SetfsuidRetUid(-1)
 	if nowGID != gid || nowUID != uid {
@@ -91,30 +92,31 @@ func setFileIDs(uid, gid int) error {
 	return nil
 }
 
-// MakeDir makes a directory of the user's in one of this program's, which becomes readable for all.
+// MakeDir creates a directory owned by the user inside one owned by this program, which becomes
+// world-readable.
 func (u *User) MakeDir(dir string) error {
 	parent := filepath.Dir(dir)
 	err := os.Chmod(parent, os.ModeSticky|0o733)
 	if err == nil {
-		err = u.Do(func() error { return errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755)) }) // whatever the umask is
+		err = u.Do(func() error { return errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755)) }) // regardless of the umask
 	}
 	return errors.Join(err, os.Chmod(parent, 0o755))
 }
 
-// Remove removes a directory in which there may be files of the user.
+// Remove removes a directory that may contain files owned by the user.
 func (u *User) Remove(dir string) error { return RemoveTree(dir) }
 
-// AsOwner calls f with the rights of the file's owner, if that is an ordinary user other than this program's. Like with Do, f must not
-// leave work to other goroutines.
+// AsOwner calls f with the permissions of the file's owner, if that is an ordinary user other than
+// this program's. As with Do, f must not delegate work to other goroutines.
 func AsOwner(path string, f func() error) error {
 	var st unix.Stat_t
 	if unix.Lstat(path, &st) != nil || int(st.Uid) == os.Geteuid() || st.Uid == 0 {
 		return f()
 	}
-	return withRights(int(st.Uid), int(st.Gid), nil, f)
+	return withFileIDs(int(st.Uid), int(st.Gid), nil, f)
 }
 
-// CheckAccess says in a sentence why the user cannot use a directory.
+// CheckAccess returns an error if the user cannot access a directory.
 func (u *User) CheckAccess(dir string) error {
 	return u.Do(func() error {
 		for at, rest := "/", dir; rest != ""; {
@@ -132,7 +134,7 @@ func (u *User) CheckAccess(dir string) error {
 // Open opens a file that a process of the user has named.
 func (u *User) Open(path string) (f *os.File, err error) {
 	err = u.Do(func() error {
-		f, err = os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe would make it wait for ever
+		f, err = os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe would block forever
 		return err
 	})
 	if err != nil {

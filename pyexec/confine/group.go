@@ -9,32 +9,33 @@ import (
 	"strings"
 )
 
-// Group is the control group of one process with everything that it starts, wherever that goes.
+// Group is the cgroup of one process and all its descendants, even if they detach.
 type Group struct {
 	dir     string
 	bounded bool
 }
 
-// The weight of a group that needs one processor, and the highest that Linux takes.
-const oneProcessor, maxWeight = 100, 10_000
+// The weight of a cgroup that needs one CPU, and the maximum weight that Linux accepts.
+const weightPerCPU, maxWeight = 100, 10_000
 
-// New makes a group. memory is its limit in bytes, and processors is its weight; 0 = no limit, and the weight of one.
-func (g Groups) New(name string, memory int64, processors float64) (Group, error) {
+// New creates a cgroup. memory is its limit in bytes, or 0 for no limit. cpus determines its
+// weight; 0 means the weight of one CPU.
+func (g Groups) New(name string, memory int64, cpus float64) (Group, error) {
 	if g.Dir == "" {
 		return Group{}, errors.New("there is no control group to make others in")
 	}
 	dir := filepath.Join(g.Dir, groupPrefix+"-"+name)
-	os.Remove(dir) // that of an earlier node
+	os.Remove(dir) // left by an earlier node
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return Group{}, err
 	}
-	if processors > 0 {
-		setWeight(dir, processors)
+	if cpus > 0 {
+		setWeight(dir, cpus)
 	}
 	if memory > 0 {
-		setGroup(dir, "memory.swap.max", "0") // an execution over its limit is to fail, not to become slow
-		setGroup(dir, "memory.oom.group", "1")
-		if err := setGroup(dir, "memory.max", strconv.FormatInt(memory, 10)); err != nil {
+		writeGroupFile(dir, "memory.swap.max", "0") // an execution over its limit should fail, not slow down
+		writeGroupFile(dir, "memory.oom.group", "1")
+		if err := writeGroupFile(dir, "memory.max", strconv.FormatInt(memory, 10)); err != nil {
 			os.Remove(dir)
 			return Group{}, err
 		}
@@ -42,57 +43,62 @@ func (g Groups) New(name string, memory int64, processors float64) (Group, error
 	return Group{dir, memory > 0}, nil
 }
 
-// setWeight does nothing where the node has no control of the processors.
-func setWeight(dir string, processors float64) {
-	setGroup(dir, "cpu.weight", strconv.Itoa(int(max(1, min(processors*oneProcessor, maxWeight)))))
+// setWeight sets the CPU weight of a cgroup. It does nothing if the node has no CPU controller.
+func setWeight(dir string, cpus float64) {
+	writeGroupFile(dir, "cpu.weight", strconv.Itoa(int(max(1, min(cpus*weightPerCPU, maxWeight)))))
 }
 
-// Add moves a process into the group. Pages that the process shares with the one that forked it are not counted, because they were there before.
-func (g Group) Add(pid int) error { return setGroup(g.dir, "cgroup.procs", strconv.Itoa(pid)) }
+// Add moves a process into the cgroup. Pages that the process shares with the one that forked it
+// are not counted, because they already existed.
+func (g Group) Add(pid int) error { return writeGroupFile(g.dir, "cgroup.procs", strconv.Itoa(pid)) }
 
-// GroupUsage is what the processes of a group have used. Sizes are bytes.
+// GroupUsage is the resource usage of the processes in a cgroup. Sizes are in bytes.
 type GroupUsage struct {
 	CPU  int64 // microseconds
-	Peak int64 // the highest memory with the kernel's caches; 0 before Linux 5.19
-	// Own is the memory that the processes have now, and Cached what the kernel keeps for them and could give up.
+	Peak int64 // peak memory including kernel caches; 0 before Linux 5.19
+	// Own is the current memory of the processes, and Cached is the reclaimable memory that the
+	// kernel holds for them.
 	Own, Cached int64
-	// Killed says that the kernel has ended one of them because memory was short, and Exceeded that the reason was the limit of the group.
+	// Killed reports that the kernel OOM-killed one of the processes, and Exceeded that the cause
+	// was the cgroup's limit.
 	Killed, Exceeded bool
 }
 
-// Usage reads the figures of the group.
+// Usage reads the metrics of the cgroup.
 func (g Group) Usage() GroupUsage {
-	memory, events := Figures(filepath.Join(g.dir, "memory.stat")), Figures(filepath.Join(g.dir, "memory.events"))
+	memory, events := ReadStats(filepath.Join(g.dir, "memory.stat")), ReadStats(filepath.Join(g.dir, "memory.events"))
 	u := GroupUsage{
-		CPU: Figures(filepath.Join(g.dir, "cpu.stat"))["usage_usec"],
+		CPU: ReadStats(filepath.Join(g.dir, "cpu.stat"))["usage_usec"],
 		Own: memory["anon"] + memory["shmem"], Cached: memory["file"] - memory["shmem"] + memory["slab_reclaimable"],
 		Killed: events["oom_kill"] > 0, Exceeded: events["oom_kill"] > 0 && events["oom"] > 0,
 	}
-	if peak := words(filepath.Join(g.dir, "memory.peak")); len(peak) == 1 {
+	if peak := readFields(filepath.Join(g.dir, "memory.peak")); len(peak) == 1 {
 		u.Peak, _ = strconv.ParseInt(peak[0], 10, 64)
 	}
 	return u
 }
 
-// Remove removes the group if it is empty. Otherwise it empties the group and returns false: call it again. A limit must not be escaped, so what is left
-// under one is killed. A group without a limit only measures, and changes the life of no process: what is left there goes to the group of the node.
+// Remove removes the cgroup if it is empty. Otherwise it empties the cgroup and returns false, and
+// must be called again. A limit must not be escaped, so processes left in a cgroup with a limit are
+// killed. A cgroup without a limit only measures and must not affect the lifetime of any process,
+// so its remaining processes move to the node's cgroup.
 func (g Group) Remove() bool {
 	if err := os.Remove(g.dir); err == nil || errors.Is(err, fs.ErrNotExist) {
 		return true
 	}
 	if g.bounded {
-		setGroup(g.dir, "cgroup.kill", "1")
+		writeGroupFile(g.dir, "cgroup.kill", "1")
 	} else if own, err := ownGroup(); err == nil {
-		for _, pid := range words(filepath.Join(g.dir, "cgroup.procs")) {
-			setGroup(own, "cgroup.procs", pid)
+		for _, pid := range readFields(filepath.Join(g.dir, "cgroup.procs")) {
+			writeGroupFile(own, "cgroup.procs", pid)
 		}
 	}
 	return false
 }
 
-// Figures reads a file of the kernel whose lines have a name and a number, such as /proc/PID/status. Sizes become bytes. It gives nothing if the file
-// cannot be read.
-func Figures(file string) map[string]int64 {
+// ReadStats parses a kernel file whose lines have a name and a number, such as /proc/PID/status.
+// Sizes are converted to bytes. The result is empty if the file cannot be read.
+func ReadStats(file string) map[string]int64 {
 	b, _ := os.ReadFile(file)
 	all := map[string]int64{}
 	for line := range strings.Lines(string(b)) {

@@ -14,23 +14,25 @@ import (
 )
 
 const (
-	// nodeGroup is the control group that a node moves to, because a group with processes in it cannot bound others below it.
+	// nodeGroup is the cgroup that a node moves to, because a cgroup that contains processes cannot
+	// limit its children.
 	nodeGroup = "coflux-node"
-	// groupPrefix begins the name of every Group.
+	// groupPrefix is the name prefix of every Group.
 	groupPrefix = "coflux-executor"
 )
 
-// Groups is the directory in which control groups (cgroup v2) are made.
+// Groups is the directory in which cgroups (v2) are created.
 type Groups struct {
-	Dir string // "" = none can be made here
-	Why string // and the reason
+	Dir string // "" if cgroups are unavailable
+	Why string // why they are unavailable
 }
 
-// moving is held while this process may change its own group.
+// moving is held while this process may change its own cgroup.
 var moving sync.Mutex
 
-// OpenGroups looks for a group in which this process may make others. That is the group that it runs in, if it is alone there. If an earlier
-// call or a service manager has made that group for the node (systemd: DelegateSubgroup=coflux-node), it is the one above.
+// OpenGroups finds a cgroup in which this process may create others. That is its own cgroup, if it
+// is the only process there. If an earlier call or a service manager created that cgroup for the
+// node (systemd: DelegateSubgroup=coflux-node), it is the parent.
 func OpenGroups() Groups {
 	moving.Lock()
 	defer moving.Unlock()
@@ -45,13 +47,13 @@ func OpenGroups() Groups {
 	if err := enableMemory(dir); err != nil {
 		return Groups{Why: fmt.Sprintf("the control group %s cannot be used: %v", dir, err)}
 	}
-	if setGroup(dir, "cgroup.subtree_control", "+cpu") == nil {
+	if writeGroupFile(dir, "cgroup.subtree_control", "+cpu") == nil {
 		setWeight(filepath.Join(dir, nodeGroup), float64(runtime.NumCPU()+2)) // more than all executions that fit the machine
 	}
 	return Groups{Dir: dir}
 }
 
-// ownGroup is the directory of the control group of this process.
+// ownGroup returns the directory of this process's cgroup.
 func ownGroup() (string, error) {
 	b, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -74,7 +76,7 @@ func ownGroup() (string, error) {
 	return filepath.Join(mount, below), nil
 }
 
-// groupMount is where control groups of version 2 are mounted, and which of them is the uppermost there.
+// groupMount returns the mount point of cgroup v2, and the cgroup at its root.
 func groupMount() (mount, root string, err error) {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -90,14 +92,15 @@ func groupMount() (mount, root string, err error) {
 	return "", "", fs.ErrNotExist
 }
 
-// enableMemory lets groups in dir have limits of memory. If this process is in dir itself, and alone, it moves down.
+// enableMemory enables memory limits for the cgroups in dir. If this process is alone in dir
+// itself, it moves to a child cgroup.
 func enableMemory(dir string) error {
-	if !slices.Contains(words(filepath.Join(dir, "cgroup.controllers")), "memory") {
+	if !slices.Contains(readFields(filepath.Join(dir, "cgroup.controllers")), "memory") {
 		return errors.New("it has no control of memory")
 	}
-	if _, err := os.Stat(filepath.Join(dir, "cgroup.type")); err == nil { // it is not the root, which may have processes
+	if _, err := os.Stat(filepath.Join(dir, "cgroup.type")); err == nil { // not the root, which may have processes
 		me := strconv.Itoa(os.Getpid())
-		switch in := words(filepath.Join(dir, "cgroup.procs")); {
+		switch in := readFields(filepath.Join(dir, "cgroup.procs")); {
 		case len(in) == 0:
 		case !slices.Equal(in, []string{me}):
 			return errors.New("other processes run in it; let the node be a service of its own (systemd: Delegate=memory)")
@@ -106,18 +109,18 @@ func enableMemory(dir string) error {
 			if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 				return err
 			}
-			if err := setGroup(leaf, "cgroup.procs", me); err != nil {
+			if err := writeGroupFile(leaf, "cgroup.procs", me); err != nil {
 				return err
 			}
 		}
 	}
-	if slices.Contains(words(filepath.Join(dir, "cgroup.subtree_control")), "memory") {
+	if slices.Contains(readFields(filepath.Join(dir, "cgroup.subtree_control")), "memory") {
 		return nil
 	}
-	return setGroup(dir, "cgroup.subtree_control", "+memory")
+	return writeGroupFile(dir, "cgroup.subtree_control", "+memory")
 }
 
-// Sweep removes empty groups that an earlier node left because it was killed.
+// Sweep removes empty cgroups left by an earlier node that was killed.
 func (g Groups) Sweep() {
 	if g.Dir == "" {
 		return
@@ -128,8 +131,8 @@ func (g Groups) Sweep() {
 	}
 }
 
-// words reads a file of a control group; nil if there is none.
-func words(file string) []string {
+// readFields returns the space-separated fields of a cgroup file, or nil if it does not exist.
+func readFields(file string) []string {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return nil
@@ -137,8 +140,9 @@ func words(file string) []string {
 	return strings.Fields(string(b))
 }
 
-// setGroup writes a file of a control group, which must be there: elsewhere writing would only make one.
-func setGroup(dir, file, value string) error {
+// writeGroupFile writes a cgroup file. The file must exist, because outside a cgroup a write would
+// merely create it.
+func writeGroupFile(dir, file, value string) error {
 	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// needGroups skips the test if control groups cannot be made here. COFLUX_TEST_GROUPS=must forbids it.
+// needGroups skips the test if cgroups cannot be made here. COFLUX_TEST_GROUPS=must forbids it.
 func needGroups(t *testing.T) Groups {
 	t.Helper()
 	g := OpenGroups()
@@ -50,7 +50,7 @@ func TestLeftGroups(t *testing.T) {
 	}
 }
 
-// inGroup starts a process in a control group; it ends with the test, and the group with it.
+// inGroup starts a process in a cgroup; it ends with the test, and the group with it.
 func inGroup(t *testing.T, dir string, argv ...string) *exec.Cmd {
 	t.Helper()
 	f, err := os.Open(dir)
@@ -75,7 +75,8 @@ func inGroup(t *testing.T, dir string, argv ...string) *exec.Cmd {
 	return cmd
 }
 
-// openGroupsEnv makes a process of this program say what OpenGroups finds, and in which group it is then.
+// openGroupsEnv makes a process of this program say what OpenGroups finds, and in which group it is
+// then.
 const openGroupsEnv = "COFLUX_TEST_OPEN_GROUPS"
 
 func openGroupsMain() {
@@ -84,8 +85,8 @@ func openGroupsMain() {
 	fmt.Println(filepath.Base(g.Dir), filepath.Base(own), g.Why, err)
 }
 
-// A node makes groups in the one that it is alone in, or in the one above when a service manager has put it where it would
-// have gone itself.
+// A node makes groups in the one that it is alone in, or in the one above when a service manager
+// has put it where it would have gone itself.
 func TestWhereGroupsAreMade(t *testing.T) {
 	root := needGroups(t).Dir
 	for name, c := range map[string]struct {

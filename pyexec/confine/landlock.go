@@ -6,13 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NewRuleset makes a ruleset of Landlock that keeps processes of one user apart. A process that enforces it, and what it starts, cannot trace
-// other processes or read their memory, environment and directory from /proc. From Linux 6.12 on, it cannot send signals to them either. Its
-// rights to files stay the same. The result is a descriptor, or -1 if the kernel is too old.
+// NewRuleset creates a Landlock ruleset that isolates processes of the same user. A process that
+// enforces it, and its descendants, cannot trace other processes or read their memory, environment
+// and working directory from /proc. Since Linux 6.12, it cannot send them signals either. Its file
+// permissions are unchanged. NewRuleset returns a descriptor, or -1 if the kernel is too old.
 //
-// Executions run as one user, so without it they could read the names of each other's files from /proc, which are secret (see User).
+// Executions run as one user, so without the ruleset they could read the secret names of each
+// other's files from /proc (see User).
 func NewRuleset() (int, error) {
-	switch version := landlock(); {
+	switch version := landlockVersion(); {
 	case version < 2: // the first version forbids moving files between directories
 		return -1, nil
 	case version >= 6:
@@ -21,8 +23,8 @@ func NewRuleset() (int, error) {
 	return newFileRuleset()
 }
 
-// landlock gives the version that the kernel has, 0 = none.
-func landlock() int {
+// landlockVersion returns the kernel's Landlock version, or 0 if it has none.
+func landlockVersion() int {
 	version, _, e := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if e != 0 {
 		return 0
@@ -38,7 +40,8 @@ func newRuleset(rules unix.LandlockRulesetAttr, size uintptr) (int, error) {
 	return int(fd), nil
 }
 
-// newFileRuleset is for kernels whose rules are only about files. Its one rule allows everywhere what the ruleset is about.
+// newFileRuleset is for kernels that support only file rules. Its single rule allows the handled
+// access everywhere.
 func newFileRuleset() (int, error) {
 	fd, err := newRuleset(unix.LandlockRulesetAttr{Handled_access_fs: unix.LANDLOCK_ACCESS_FS_REFER}, unsafe.Offsetof(unix.LandlockRulesetAttr{}.Handled_access_net))
 	if err != nil {

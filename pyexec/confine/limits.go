@@ -10,25 +10,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limits bound what each process of an execution may use; 0 = no bound. Sub-processes inherit the bounds, and each is measured by itself.
-// Where the node may make control groups (see Groups), Memory also bounds what all of them use together.
+// Limits are the resource limits of each process of an execution. Zero means unlimited.
+// Subprocesses inherit the limits, and each is measured separately. If the node may create cgroups
+// (see Groups), Memory also limits their combined use.
 type Limits struct {
-	Memory int64 `json:"memory,omitempty"` // bytes of heap, stacks and other private memory that can be written (RLIMIT_DATA)
-	CPU    int64 `json:"cpu,omitempty"`    // seconds of processor time
+	Memory int64 `json:"memory,omitempty"` // bytes of heap, stacks and other writable private memory (RLIMIT_DATA)
+	CPU    int64 `json:"cpu,omitempty"`    // seconds of CPU time
 	Files  int64 `json:"files,omitempty"`  // open descriptors
 }
 
-// Python does not run with less.
+// The lowest limits with which Python runs.
 const (
 	minMemory = 32 << 20
 	minCPU    = 1
 	minFiles  = 32
 )
 
-// cpuGrace is how many seconds of processor time lie between SIGXCPU, which an execution may catch, and SIGKILL.
+// cpuGrace is the CPU time, in seconds, between SIGXCPU, which an execution may catch, and SIGKILL.
 const cpuGrace = 1
 
-// ParseLimits reads items of the form memory=2G, cpu=60 (seconds) and files=1024.
+// ParseLimits parses items of the form memory=2G, cpu=60 (seconds) and files=1024.
 func ParseLimits(items []string) (Limits, error) {
 	var l Limits
 	for _, item := range items {
@@ -36,11 +37,11 @@ func ParseLimits(items []string) (Limits, error) {
 		var err error
 		switch strings.TrimSpace(name) {
 		case "memory":
-			l.Memory, err = bytesOf(strings.TrimSpace(text))
+			l.Memory, err = parseBytes(strings.TrimSpace(text))
 		case "cpu":
-			l.CPU, err = atLeast(strings.TrimSpace(text), minCPU)
+			l.CPU, err = parseAtLeast(strings.TrimSpace(text), minCPU)
 		case "files":
-			l.Files, err = atLeast(strings.TrimSpace(text), minFiles)
+			l.Files, err = parseAtLeast(strings.TrimSpace(text), minFiles)
 		default:
 			err = errors.New("the limits are memory, cpu and files")
 		}
@@ -51,19 +52,19 @@ func ParseLimits(items []string) (Limits, error) {
 	return l, nil
 }
 
-func atLeast(text string, least int64) (int64, error) {
+func parseAtLeast(text string, minValue int64) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return 0, fmt.Errorf("%q is not a whole number", text)
 	}
-	if n < least {
-		return 0, fmt.Errorf("it must be at least %d", least)
+	if n < minValue {
+		return 0, fmt.Errorf("it must be at least %d", minValue)
 	}
 	return n, nil
 }
 
-// bytesOf reads a number of bytes, with K, M, G or T for powers of 1024.
-func bytesOf(text string) (int64, error) {
+// parseBytes parses a number of bytes, with K, M, G or T for powers of 1024.
+func parseBytes(text string) (int64, error) {
 	digits := strings.TrimRight(text, "KMGT")
 	shift := map[string]int{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}
 	by, known := shift[text[len(digits):]]
@@ -77,7 +78,7 @@ func bytesOf(text string) (int64, error) {
 	return n << by, nil
 }
 
-// And gives the tighter limits of both.
+// And returns the tighter of each limit in l and o.
 func (l Limits) And(o Limits) Limits {
 	return Limits{tighter(l.Memory, o.Memory), tighter(l.CPU, o.CPU), tighter(l.Files, o.Files)}
 }
@@ -89,8 +90,8 @@ func tighter(a, b int64) int64 {
 	return a
 }
 
-// Apply bounds a process, 0 = this one. The caller must know that it is alive or a zombie, because its pid could belong to another one
-// otherwise.
+// Apply sets the limits of a process, or of this process if pid is 0. The caller must ensure that
+// the process is alive or a zombie, because its pid could otherwise have been reused.
 func (l Limits) Apply(pid int) {
 	for _, r := range []struct {
 		which int
@@ -103,6 +104,6 @@ func (l Limits) Apply(pid int) {
 		}
 		now.Cur = min(uint64(r.value), now.Cur)
 		now.Max = min(now.Cur+uint64(r.more), now.Max)
-		unix.Prlimit(pid, r.which, &now, nil) // lower than before, which is always allowed
+		unix.Prlimit(pid, r.which, &now, nil) // lowering a limit is always allowed
 	}
 }

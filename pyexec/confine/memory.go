@@ -9,22 +9,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Memory gives how many bytes of memory this process and everything that it starts can have: those of the machine, or fewer if a control
-// group bounds them.
+// Memory returns the number of bytes of memory available to this process and its descendants: the
+// machine's memory, or less if a cgroup limits it.
 func Memory() int64 {
-	most := int64(math.MaxInt64)
+	available := int64(math.MaxInt64)
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) == nil {
-		most = int64(info.Totalram) * int64(info.Unit)
+		available = int64(info.Totalram) * int64(info.Unit)
 	}
 	mount, _, _ := groupMount()
 	dir, err := ownGroup()
 	for ; err == nil && strings.HasPrefix(dir, mount); dir = filepath.Dir(dir) {
-		if limit := words(filepath.Join(dir, "memory.max")); len(limit) == 1 {
+		if limit := readFields(filepath.Join(dir, "memory.max")); len(limit) == 1 {
 			if n, err := strconv.ParseInt(limit[0], 10, 64); err == nil { // otherwise it is "max"
-				most = min(most, n)
+				available = min(available, n)
 			}
 		}
 	}
-	return most
+	return available
 }

@@ -14,25 +14,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runAsName is the argv[0] by which a process of this program knows that it is to become a process of another user. Its next arguments are a
-// RunAs as JSON and the command.
+// runAsName is the argv[0] that makes a process of this program switch to another user. The
+// remaining arguments are a RunAs as JSON and the command.
 const runAsName = "coflux-run-as"
 
-// exitCannotRun is the exit status if that fails, as of a shell that cannot run a command.
+// exitCannotRun is the exit status if the switch fails, the same as that of a shell that cannot run
+// a command.
 const exitCannotRun = 126
 
-// RunAs says how a command runs as another user. This program is started once more, gives up every right that the user does not have, sets
-// what only it can set, and becomes the command. So code of the user never runs in a process with the rights of this program.
+// RunAs describes how a command runs as another user. This program is re-executed, drops every
+// privilege that the user does not have, applies the settings that only it can apply, and execs the
+// command. User code therefore never runs in a process with this program's privileges.
 type RunAs struct {
 	User   *User  `json:"user"`
-	Parent int    `json:"parent,omitempty"` // the process ends with this one; 0 = it does not
-	Files  int    `json:"files"`            // how many descriptors it gets
+	Parent int    `json:"parent,omitempty"` // pid whose exit ends the process; 0 for none
+	Files  int    `json:"files"`            // number of descriptors it inherits
 	Nice   int    `json:"nice,omitempty"`
 	OOM    int    `json:"oom,omitempty"` // its oom_score_adj
 	Limits Limits `json:"limits"`
 }
 
-// Command gives the program and the arguments that run argv in this way.
+// Command returns the program and arguments that run argv as described by r.
 func (r RunAs) Command(argv []string) (program string, args []string) {
 	text, _ := json.Marshal(r) // numbers and strings
 	return "/proc/self/exe", append([]string{runAsName, string(text)}, argv...)
@@ -46,7 +48,7 @@ func Main() {
 	}
 }
 
-// Command makes a command that runs as the user, without the secrets of this program.
+// Command returns a command that runs as the user, without this program's secrets.
 func (u *User) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(Environ(), u.Environment()...)
@@ -58,7 +60,7 @@ func (u *User) Command(ctx context.Context, program string, args ...string) *exe
 
 // run turns this process into the one that a RunAs describes. It returns only if that fails.
 func run(args []string) error {
-	runtime.LockOSThread() // what follows holds for a thread, and the thread that calls exec is the one that remains
+	runtime.LockOSThread() // the settings below are per thread, and only the thread that calls exec survives
 	var r RunAs
 	if len(args) < 2 || json.Unmarshal([]byte(args[0]), &r) != nil || r.User == nil {
 		return errors.New("this process is started by coflux-node itself")
@@ -67,14 +69,14 @@ func run(args []string) error {
 		unix.Setpriority(unix.PRIO_PROCESS, 0, r.Nice)
 		os.WriteFile("/proc/self/oom_score_adj", []byte(strconv.Itoa(r.OOM)), 0)
 	}
-	err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}) // the memory of an execution has secrets of its own
+	err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}) // an execution's memory contains its secrets
 	if err == nil {
 		err = r.User.become()
 	}
 	if err != nil {
 		return fmt.Errorf("a process cannot become one of the user %s: %w", r.User.Name, err)
 	}
-	if r.Parent != 0 { // only now, because a change of the user resets it
+	if r.Parent != 0 { // only now, because changing the user resets it
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil || os.Getppid() != r.Parent {
 			return errors.New("the guard has ended")
 		}
@@ -86,8 +88,8 @@ func run(args []string) error {
 	return fmt.Errorf("the user %s cannot run %s: %w", r.User.Name, args[1], syscall.Exec(args[1], args[1:], os.Environ()))
 }
 
-// closeFrom marks all descriptors from this number on, so that they are closed when the process becomes another program. This program may
-// have inherited some that it does not know.
+// closeFrom marks all descriptors from first on as close-on-exec. This program may have inherited
+// descriptors that it does not track.
 func closeFrom(first int) error {
 	entries, err := os.ReadDir("/proc/self/fd")
 	for _, e := range entries {
@@ -98,7 +100,8 @@ func closeFrom(first int) error {
 	return err
 }
 
-// become changes the user of this process for good, and takes every right from it that the user does not have.
+// become permanently switches this process to the user, and drops every privilege that the user
+// does not have.
 func (u *User) become() error {
 	if err := syscall.Setgroups(u.Groups); err != nil {
 		return err

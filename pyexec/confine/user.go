@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// User is the Unix user that runs Python if it is not the user of this program. Nil stands for the user of this program.
+// User is the Unix user that runs Python, if that is not the user of this program. A nil *User
+// means the user of this program.
 type User struct {
 	Name   string `json:"name"`
 	Home   string `json:"home"`
@@ -20,13 +21,14 @@ type User struct {
 	Groups []int  `json:"groups"`
 }
 
-// needed are the capabilities without which this program cannot run processes as another user and end them.
-var needed = []struct {
+// requiredCapabilities are the capabilities that this program needs to start and kill processes as
+// another user.
+var requiredCapabilities = []struct {
 	name string
 	bit  int
 }{{"CAP_SETUID", unix.CAP_SETUID}, {"CAP_SETGID", unix.CAP_SETGID}, {"CAP_KILL", unix.CAP_KILL}}
 
-// FindUser looks a user up. Its error says why Python cannot run as this user.
+// FindUser looks up a user. It returns an error if Python cannot run as that user.
 func FindUser(name string) (*User, error) {
 	found, err := user.Lookup(name)
 	if err != nil {
@@ -54,7 +56,7 @@ func FindUser(name string) (*User, error) {
 	if err := unix.Capget(&header, &has[0]); err != nil {
 		return nil, fmt.Errorf("the capabilities of this program cannot be read: %w", err)
 	}
-	for _, c := range needed {
+	for _, c := range requiredCapabilities {
 		if has[0].Effective&(1<<c.bit) == 0 {
 			return nil, fmt.Errorf("this program may not run anything as another user, because it lacks %s: start it as root, or as the service of its package", c.name)
 		}
@@ -62,7 +64,7 @@ func FindUser(name string) (*User, error) {
 	return u, nil
 }
 
-// Environment gives the variables that replace those of this program's user.
+// Environment returns the variables that replace those of this program's user.
 func (u *User) Environment() []string {
 	if u == nil {
 		return nil
@@ -73,7 +75,7 @@ func (u *User) Environment() []string {
 // secrets are the variables that only this program may see.
 var secrets = []string{"COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY"}
 
-// Environ gives the environment of this program without its secrets.
+// Environ returns this program's environment without its secrets.
 func Environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")

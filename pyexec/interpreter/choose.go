@@ -1,4 +1,5 @@
-// Package interpreter finds the Python that runs modules, and installs the package coflux for it. It works on every system.
+// Package interpreter finds the Python interpreter that runs modules, and installs the coflux
+// package for it. It works on every operating system.
 package interpreter
 
 import (
@@ -17,7 +18,7 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// Start makes a command, as exec.CommandContext does.
+// Start creates a command, like exec.CommandContext.
 type Start func(ctx context.Context, program string, args ...string) *exec.Cmd
 
 // search is one search for an interpreter.
@@ -26,17 +27,18 @@ type search struct {
 	path  []string
 }
 
-// candidate is a place where an interpreter may be, and why it is looked for there.
+// candidate is a possible location of an interpreter, with the reason for trying it.
 type candidate struct {
 	why  string
-	find func() (string, error) // "" = there is none, an error = there should be one
+	find func() (string, error) // "" if there is none; an error if there should be one
 }
 
-// Help names the places where an interpreter is looked for, for the help of commands.
+// Help lists the locations that are searched for an interpreter, for command help.
 const Help = "if not given: the active virtual environment, .venv, venv, what poetry or uv say for the current directory, the environment that this program was installed into, python3, python; an environment that uv or pipx has made for this program alone comes last"
 
-// candidates are the places in the order in which they are tried: what the user has activated, what lies in the current
-// directory, what the tools say that manage the project there, what the system has.
+// candidates returns the locations in search order: the environment that the user has activated,
+// one in the current directory, the one reported by the project's management tool, and the system's
+// interpreter.
 func (s search) candidates() []candidate {
 	all := []candidate{
 		{"VIRTUAL_ENV is set", func() (string, error) {
@@ -58,10 +60,11 @@ func (s search) candidates() []candidate {
 			if !exists("uv.lock") && !mentions("pyproject.toml", "[tool.uv") {
 				return "", nil
 			}
-			// 'uv python find' does not know of UV_PROJECT_ENVIRONMENT, and gives the system's where the environment is not made yet.
+			// 'uv python find' ignores UV_PROJECT_ENVIRONMENT, and returns the system interpreter
+			// if the environment does not exist yet.
 			args := []string{"run", "--quiet"}
 			if exists("uv.lock") {
-				args = append(args, "--frozen") // the lock is not ours to change
+				args = append(args, "--frozen") // do not modify the user's lock file
 			}
 			return s.ask("uv", append(args, "python", "-c", "import sys; print(sys.executable)")...)
 		}},
@@ -70,13 +73,13 @@ func (s search) candidates() []candidate {
 		{"it is python on PATH", onPath("python")},
 		{"it belongs to the environment that uv or pipx has made for this program", ofProgram(true)},
 	}
-	if runtime.GOOS == "windows" { // where installers leave PATH alone
+	if runtime.GOOS == "windows" { // its installers do not modify PATH
 		all = append(all, candidate{"the launcher py starts it", onPath("py")})
 	}
 	return all
 }
 
-// Of is the interpreter of a virtual environment.
+// Of returns the interpreter of a virtual environment.
 func Of(env string) string {
 	if runtime.GOOS == "windows" {
 		return filepath.Join(env, "Scripts", "python.exe")
@@ -84,20 +87,22 @@ func Of(env string) string {
 	return filepath.Join(env, "bin", "python")
 }
 
-// ofProgram finds the environment that this program was installed into. Those that uv and pipx make for a single program have nothing else, unless the user
-// has added packages, and come later.
+// ofProgram returns a function that finds the environment that this program was installed into.
+// Environments that uv and pipx create for a single program contain nothing else, unless the user
+// has added packages, so they are tried later.
 func ofProgram(alone bool) func() (string, error) {
 	return func() (string, error) {
 		program, err := os.Executable()
-		if err != nil || isAlone(filepath.Dir(filepath.Dir(program))) != alone {
+		if err != nil || isToolEnv(filepath.Dir(filepath.Dir(program))) != alone {
 			return "", nil
 		}
-		return beside(program)
+		return interpreterNextTo(program)
 	}
 }
 
-// isAlone tells whether an environment is that of 'uv tool install', 'uvx' or 'pipx' for a single package.
-func isAlone(env string) bool {
+// isToolEnv reports whether an environment was created by 'uv tool install', 'uvx' or 'pipx' for a
+// single package.
+func isToolEnv(env string) bool {
 	if exists(filepath.Join(env, "..", "..", "CACHEDIR.TAG")) && mentions(filepath.Join(env, "pyvenv.cfg"), "\nuv = ") { // uvx leaves no receipt
 		return len(matches(env, "lib/python3*/site-packages/*.dist-info")) == 1
 	}
@@ -114,8 +119,9 @@ func isAlone(env string) bool {
 	return err == nil && json.Unmarshal(text, &pipx) == nil && len(pipx.Injected) == 0
 }
 
-// beside is the interpreter of the virtual environment that a program was installed into by pip, uv or pipx, if any.
-func beside(program string) (string, error) {
+// interpreterNextTo returns the interpreter of the virtual environment that pip, uv or pipx
+// installed a program into, if any.
+func interpreterNextTo(program string) (string, error) {
 	bin := filepath.Dir(program)
 	if !exists(filepath.Join(bin, "..", "pyvenv.cfg")) {
 		return "", nil
@@ -132,15 +138,16 @@ func inDirectory(env string) func() (string, error) {
 	}
 }
 
-// onPath passes over the environment of a tool, which uvx puts at the front of PATH.
+// onPath returns a function that searches PATH for name. It skips a tool environment, which uvx
+// puts at the front of PATH.
 func onPath(name string) func() (string, error) {
 	return func() (string, error) {
 		for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
-			if found, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(dir) && !isAlone(filepath.Join(dir, "..")) {
+			if found, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(dir) && !isToolEnv(filepath.Join(dir, "..")) {
 				return found, nil
 			}
 		}
-		return "", nil // the other name may be there
+		return "", nil // the other name may exist
 	}
 }
 
@@ -161,11 +168,11 @@ func mentions(file, word string) bool {
 	return err == nil && bytes.Contains(b, []byte(word))
 }
 
-// toolTimeout is long: uv makes the environment first where there is none.
+// toolTimeout is long because uv first creates the environment if there is none.
 const toolTimeout = 5 * time.Minute
 
-// ask has a tool name an interpreter on the last line of what it prints. A project without the tool is no error of the
-// user's: the system's Python may do.
+// ask runs a tool that prints the path of an interpreter on its last line. A missing tool is not a
+// user error, because the system's Python may suffice.
 func (s search) ask(tool string, args ...string) (string, error) {
 	exe, err := exec.LookPath(tool)
 	if err != nil {
@@ -173,24 +180,25 @@ func (s search) ask(tool string, args ...string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
-	var said, errText bytes.Buffer
+	var stdout, errText bytes.Buffer
 	cmd := s.start(ctx, exe, args...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &said, &errText, time.Second
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &errText, time.Second
 	if err := cmd.Run(); err != nil {
 		if why := lastLine(errText.String()); why != "" {
 			return "", fmt.Errorf("%s says: %s", tool, why)
 		}
 		return "", fmt.Errorf("%s %s: %w", tool, strings.Join(args, " "), err)
 	}
-	found := lastLine(said.String())
+	found := lastLine(stdout.String())
 	if found == "" {
 		return "", fmt.Errorf("%s has made no environment yet", tool)
 	}
 	return mustExist(found)
 }
 
-// Choose finds the interpreter to use: the one that is given, or the first good one of the places that Help names. It also says why it is
-// this one, and what was passed over. start makes the commands that are run for that, path is where modules are looked for.
+// Choose finds the interpreter to use: the given one, or the first usable one in the locations that
+// Help lists. It also returns the reason for the choice, including which candidates were skipped.
+// start creates the commands that it runs, and path is the module search path.
 func Choose(start Start, given string, path []string) (Probe, string, error) {
 	s := search{start, path}
 	if given != "" {
@@ -203,7 +211,7 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 		}
 		return p, "it was asked for", nil
 	}
-	var passed []string
+	var skipped []string
 	for _, c := range s.candidates() {
 		exe, err := c.find()
 		if exe == "" && err == nil {
@@ -222,15 +230,15 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 			why = fmt.Sprintf("%s is Python %s", exe, p.Release())
 		default:
 			because := c.why
-			if len(passed) > 0 {
-				because += "; passed over: " + strings.Join(passed, "; ")
+			if len(skipped) > 0 {
+				because += "; passed over: " + strings.Join(skipped, "; ")
 			}
 			return p, because, nil
 		}
-		passed = append(passed, fmt.Sprintf("%s, but %s", c.why, why))
+		skipped = append(skipped, fmt.Sprintf("%s, but %s", c.why, why))
 	}
-	if len(passed) > 0 {
-		return Probe{}, "", fmt.Errorf("no usable Python was found: %s; install Python 3.10 or later or name one with --python", strings.Join(passed, "; "))
+	if len(skipped) > 0 {
+		return Probe{}, "", fmt.Errorf("no usable Python was found: %s; install Python 3.10 or later or name one with --python", strings.Join(skipped, "; "))
 	}
 	return Probe{}, "", errors.New("no Python was found; install Python 3.10 or later or name one with --python")
 }

@@ -20,8 +20,8 @@ func fake(t *testing.T, dir, text string) string {
 	return file
 }
 
-// program writes a file that is run at once. A process that another test forks meanwhile would hold it open for writing, and
-// then it cannot be run.
+// program writes a file that is run at once. A process that another test forks meanwhile would hold
+// it open for writing, and then it cannot be run.
 func program(t *testing.T, file, text string) {
 	t.Helper()
 	syscall.ForkLock.RLock()
@@ -54,7 +54,8 @@ func TestWrongInterpreter(t *testing.T) {
 	}
 }
 
-// The choice depends on the process's environment and directory, so this test and its cases are not parallel.
+// The choice depends on the process's environment and directory, so this test and its cases are not
+// parallel.
 func TestChoice(t *testing.T) {
 	answer := func(name, version string) string {
 		return `{"executable": "/` + name + `/python", "version": ` + version + `, "coflux": null}`
@@ -153,7 +154,7 @@ func TestInterpreterBesideTheProgram(t *testing.T) {
 	t.Parallel()
 	env := t.TempDir()
 	program, python := filepath.Join(env, "bin", "coflux-node"), filepath.Join(env, "bin", "python")
-	if found, err := beside(program); found != "" || err != nil {
+	if found, err := interpreterNextTo(program); found != "" || err != nil {
 		t.Errorf("without an environment: %q, %v", found, err)
 	}
 	for file, mode := range map[string]os.FileMode{filepath.Join(env, "pyvenv.cfg"): 0o644, python: 0o755} {
@@ -164,12 +165,13 @@ func TestInterpreterBesideTheProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if found, err := beside(program); found != python || err != nil {
+	if found, err := interpreterNextTo(program); found != python || err != nil {
 		t.Errorf("%q, %v; want %s", found, err, python)
 	}
 }
 
-// An environment that uv or pipx has made for the program alone has none of the user's packages, unless the user has added some.
+// An environment that uv or pipx has made for the program alone has none of the user's packages,
+// unless the user has added some.
 func TestEnvironmentsOfTools(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -184,7 +186,7 @@ func TestEnvironmentsOfTools(t *testing.T) {
 	} {
 		env := t.TempDir()
 		write(t, filepath.Join(env, c.file), c.text)
-		if isAlone(env) != c.alone {
+		if isToolEnv(env) != c.alone {
 			t.Errorf("with %s %s: %v", c.file, c.text, !c.alone)
 		}
 	}
@@ -217,7 +219,8 @@ func TestEnvironmentsOfUvx(t *testing.T) {
 	expect("made by 'uvx --with pandas'", ofUvx)
 }
 
-// Files that are called like modules of Python do not keep the interpreter from being found, and are named when they may be the cause of an error.
+// Files that are called like modules of Python do not keep the interpreter from being found, and
+// are named when they may be the cause of an error.
 func TestFilesCalledLikeModulesOfPython(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"json.py", "os.py", "re.py", "shop.py"} {

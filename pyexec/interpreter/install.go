@@ -14,15 +14,16 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// Installed says where the Python package was written.
+// Installed describes where the Python package was written.
 type Installed struct {
 	Version   string `json:"version"`
 	Python    string `json:"python"`
 	Directory string `json:"directory"`
-	Already   bool   `json:"already"` // the same package was there, and nothing was written
+	Already   bool   `json:"already"` // the same package was present, so nothing was written
 }
 
-// sitesScript says where an interpreter looks for packages, and whether only the system's package manager may write there (PEP 668).
+// sitesScript prints an interpreter's package directory, and whether only the system's package
+// manager may write there (PEP 668).
 const sitesScript = OnlyPython + `
 import json, os, sysconfig
 managed = sys.prefix == sys.base_prefix and os.path.exists(os.path.join(sysconfig.get_path("stdlib"), "EXTERNALLY-MANAGED"))
@@ -30,7 +31,8 @@ print(json.dumps({"site": sysconfig.get_path("purelib"), "managed": managed}))`
 
 var versionLine = regexp.MustCompile(`(?m)^__version__ = "([^"]+)"$`)
 
-// Install writes the embedded Python package into the environment of an interpreter; "" is the one that a node would choose.
+// Install writes the embedded Python package into the environment of an interpreter. If python is
+// "", it uses the one that a node would choose.
 func Install(python string) (Installed, error) {
 	found, _, err := Choose(exec.CommandContext, python, nil)
 	if err != nil {
@@ -66,7 +68,7 @@ func Install(python string) (Installed, error) {
 	if where.Managed {
 		return Installed{}, fmt.Errorf("the packages of %s belong to the operating system; make an environment first: %s -m venv .venv", found.Executable, found.Executable)
 	}
-	if wheel := matches(where.Site, wheelNotes); len(wheel) > 0 {
+	if wheel := matches(where.Site, wheelDistInfo); len(wheel) > 0 {
 		err = repairWheel(wheel[0])
 	} else {
 		err = installInto(where.Site, installed.Version)
@@ -81,7 +83,8 @@ func Install(python string) (Installed, error) {
 	return installed, nil
 }
 
-// isEmbedded tells whether a directory has the files of the embedded package. Versions do not say that: several builds may have the same one.
+// isEmbedded reports whether a directory has the files of the embedded package. Comparing versions
+// is not enough, because several builds may have the same version.
 func isEmbedded(dir string) bool {
 	for _, name := range sdk.Names() {
 		ours, ourErr := sdk.Files.ReadFile(name)
@@ -93,7 +96,8 @@ func isEmbedded(dir string) bool {
 	return true
 }
 
-// installInto replaces what an earlier installation wrote. The package appears in one step, after the notes by which installers find it.
+// installInto replaces an earlier installation. The package appears atomically, after the metadata
+// by which installers find it.
 func installInto(site, version string) error {
 	if err := os.MkdirAll(site, 0o755); err != nil {
 		return err
@@ -106,7 +110,7 @@ func installInto(site, version string) error {
 	if err := os.CopyFS(tmp, sdk.Files); err != nil {
 		return err
 	}
-	notes := "coflux-" + version + ".dist-info"
+	distInfo := "coflux-" + version + ".dist-info"
 	var record strings.Builder
 	for _, name := range sdk.Names() {
 		if err := os.Chmod(filepath.Join(tmp, name), 0o644); err != nil {
@@ -115,14 +119,14 @@ func installInto(site, version string) error {
 		fmt.Fprintf(&record, "%s,,\n", name)
 	}
 	for _, name := range []string{"METADATA", "INSTALLER", "RECORD"} {
-		fmt.Fprintf(&record, "%s/%s,,\n", notes, name)
+		fmt.Fprintf(&record, "%s/%s,,\n", distInfo, name)
 	}
-	for _, dir := range append(matches(site, otherNotes), filepath.Join(site, "coflux")) {
+	for _, dir := range append(matches(site, otherDistInfo), filepath.Join(site, "coflux")) {
 		if err := os.RemoveAll(dir); err != nil {
 			return err
 		}
 	}
-	if err := os.Mkdir(filepath.Join(site, notes), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Join(site, distInfo), 0o755); err != nil {
 		return err
 	}
 	for name, text := range map[string]string{
@@ -130,7 +134,7 @@ func installInto(site, version string) error {
 		"INSTALLER": "coflux\n",
 		"RECORD":    record.String(),
 	} {
-		if err := os.WriteFile(filepath.Join(site, notes, name), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(site, distInfo, name), []byte(text), 0o644); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// The package that is installed is found by Python and by installers, may be installed again, and replaces no other project's package.
+// The package that is installed is found by Python and by installers, may be installed again, and
+// replaces no other project's package.
 func TestInstall(t *testing.T) {
 	env := filepath.Join(t.TempDir(), "env")
 	if out, err := exec.Command(cmp.Or(os.Getenv("COFLUX_TEST_PYTHON"), "python3"), "-m", "venv", "--without-pip", env).CombinedOutput(); err != nil {

@@ -13,13 +13,15 @@ import (
 	"time"
 )
 
-// OnlyPython begins a script that does not import what lies in the current directory.
+// OnlyPython is the preamble of a script that must not import from the current directory.
 const OnlyPython = `import sys
 sys.path[:] = [p for p in sys.path if p]`
 
-// probeScript says what an interpreter is, whether a coflux package is installed in it, and which protocol that speaks if it is ours.
-// PyPI has a package of the same name that belongs to another project; the marker is in _version.py. The arguments are where modules are looked for. They
-// are not on the search path of the script, as a file like json.py may lie there.
+// probeScript prints the properties of an interpreter, whether a coflux package is installed in it,
+// and that package's protocol version if it is ours. PyPI has a package of the same name from
+// another project; the marker that distinguishes ours is in _version.py. The arguments are the
+// module search path. They are not on the script's own search path, because they may contain a file
+// like json.py.
 const probeScript = OnlyPython + `
 import json, importlib.machinery, os
 spec = None if sys.version_info < (3,) else importlib.machinery.PathFinder.find_spec("coflux", sys.argv[1:] + sys.path)
@@ -52,20 +54,21 @@ print(json.dumps({"executable": sys.executable, "version": list(sys.version_info
     "platform": platform, "hides": hides, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
 `
 
-// Probe is what an interpreter says of itself.
+// Probe holds the properties that an interpreter reports.
 type Probe struct {
 	Executable string `json:"executable"`
 	Version    []int  `json:"version"`
 	Coflux     string `json:"coflux"`
 	Speaks     string `json:"speaks"`   // the protocol version of the coflux package, empty if it is not ours
 	Venv       string `json:"venv"`     // the virtual environment that it belongs to, if any
-	Conda      bool   `json:"conda"`    // it belongs to an environment of conda
+	Conda      bool   `json:"conda"`    // it belongs to a conda environment
 	Platform   string `json:"platform"` // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
-	// Hides are files among the modules that have the name of one of Python's own.
+	// Hides lists the files on the module search path that shadow a standard library module.
 	Hides []string `json:"hides"`
 }
 
-// Hidden explains an error in the import of a module that another one of Python's own may cause because a file hides that; "" otherwise.
+// Hidden returns an explanation if a module's import error may be caused by a file that shadows a
+// standard library module, or "" otherwise.
 func (p Probe) Hidden(module, text string) string {
 	for _, file := range p.Hides {
 		name := strings.TrimSuffix(filepath.Base(file), ".py")

@@ -11,8 +11,9 @@ import (
 // toolsEnv names a directory with the real poetry and uv.
 const toolsEnv = "COFLUX_TEST_TOOLS"
 
-// TestTheRealTools has the real poetry and uv manage a project, each with its environment somewhere else than in the project. It depends
-// on the process's environment and directory, so it is not parallel.
+// TestTheRealTools has the real poetry and uv manage a project, each with its environment somewhere
+// else than in the project. It depends on the process's environment and directory, so it is not
+// parallel.
 func TestTheRealTools(t *testing.T) {
 	tools := os.Getenv(toolsEnv)
 	if tools == "" {

@@ -13,15 +13,16 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// The wheel of coflux-node and the package coflux, which PyPI has from another project, both own the folder coflux/. Installers let the
-// one overwrite and remove the files of the other without a word.
+// The coflux-node wheel and the unrelated coflux package on PyPI both own the directory coflux/.
+// Installers silently let one overwrite and remove the files of the other.
 const (
-	wheelNotes = "coflux_node-*.dist-info"
-	otherNotes = "coflux-*.dist-info"
+	wheelDistInfo = "coflux_node-*.dist-info"
+	otherDistInfo = "coflux-*.dist-info"
 )
 
-// Collision says how to repair the Python package that was installed together with this program, if another package has damaged it;
-// "" otherwise. It starts no process, so that every command can ask.
+// Collision returns instructions for repairing the Python package that was installed with this
+// program if another package has damaged it, or "" otherwise. It starts no process, so every
+// command can call it.
 func Collision() string {
 	program, err := os.Executable()
 	if err != nil {
@@ -32,10 +33,10 @@ func Collision() string {
 
 func collision(bin string) string {
 	for _, site := range sites(filepath.Dir(bin)) {
-		if len(matches(site, wheelNotes)) == 0 {
+		if len(matches(site, wheelDistInfo)) == 0 {
 			continue
 		}
-		// The folder of 'pip install --user' has no interpreter.
+		// The directory of 'pip install --user' has no interpreter.
 		python := "python3"
 		for _, file := range []string{filepath.Join(bin, "python"), filepath.Join(bin, "python.exe")} {
 			if exists(file) {
@@ -43,7 +44,7 @@ func collision(bin string) string {
 			}
 		}
 		repair := filepath.Join(bin, "coflux") + " sdk install --python " + python
-		if len(matches(site, otherNotes)) > 0 {
+		if len(matches(site, otherDistInfo)) > 0 {
 			return fmt.Sprintf("the packages coflux-node and coflux overwrite each other's files in %s, so 'import coflux' may fail. To repair it:\n  %s\n  %s",
 				filepath.Join(site, "coflux"), uninstall(python, site), repair)
 		}
@@ -54,7 +55,8 @@ func collision(bin string) string {
 	return ""
 }
 
-// uninstall is the command that removes the package coflux. The environments that uv makes have no pip.
+// uninstall returns the command that removes the coflux package. Environments created by uv have no
+// pip.
 func uninstall(python, site string) string {
 	if exists(filepath.Join(site, "..", "..", "..", "pyvenv.cfg")) && !exists(filepath.Join(site, "pip")) {
 		return "uv pip uninstall --python " + python + " coflux"
@@ -62,12 +64,13 @@ func uninstall(python, site string) string {
 	return python + " -m pip uninstall coflux"
 }
 
-// sites are the directories with the packages of an environment.
+// sites returns the package directories of an environment.
 func sites(env string) []string {
 	return append(matches(env, "lib/python3*/*-packages"), matches(env, "Lib/site-packages")...)
 }
 
-// matches finds files below a directory, whose own name may have any characters.
+// matches returns the files below dir that match pattern. The name of dir itself may contain any
+// characters.
 func matches(dir, pattern string) []string {
 	names, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
 	for i, name := range names {
@@ -78,9 +81,10 @@ func matches(dir, pattern string) []string {
 
 var errOtherWheel = errors.New("the wheel has another version of the package")
 
-// repairWheel writes the files of the package again, if the notes of the wheel say that it had exactly the embedded ones.
-func repairWheel(notes string) error {
-	record, err := os.ReadFile(filepath.Join(notes, "RECORD"))
+// repairWheel rewrites the files of the package, if the wheel's metadata shows that it had exactly
+// the embedded files.
+func repairWheel(distInfo string) error {
+	record, err := os.ReadFile(filepath.Join(distInfo, "RECORD"))
 	if err != nil {
 		return errOtherWheel
 	}
@@ -94,13 +98,13 @@ func repairWheel(notes string) error {
 			return errOtherWheel
 		}
 	}
-	site := filepath.Dir(notes)
+	site := filepath.Dir(distInfo)
 	for name, data := range files {
 		file := filepath.Join(site, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			return err
 		}
-		_ = os.Remove(file) // it may be a link into the cache of uv
+		_ = os.Remove(file) // it may be a link into uv's cache
 		if err := os.WriteFile(file, data, 0o644); err != nil {
 			return err
 		}

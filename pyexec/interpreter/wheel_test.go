@@ -21,7 +21,8 @@ func put(t *testing.T, file, text string) {
 	}
 }
 
-// The states that pip leaves when the other package comes and goes. .ci/install does the same with the real packages.
+// The states that pip leaves when the other package comes and goes. .ci/install does the same with
+// the real packages.
 func TestCollision(t *testing.T) {
 	t.Parallel()
 	env := filepath.Join(t.TempDir(), "env[1]")

@@ -13,7 +13,8 @@ import (
 
 var update = flag.Bool("update", false, "write the reference anew")
 
-// TestReference compares node/docs/reference-python.md with the signatures and docstrings of the package.
+// TestReference compares node/docs/reference-python.md with the signatures and docstrings of the
+// package.
 func TestReference(t *testing.T) {
 	t.Parallel()
 	var problem strings.Builder

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// children lists the children of the supervisor for less than ownChildren does. It reads those of the main thread only: that thread starts
-// all processes, and orphans go to the first living thread of a subreaper. The list counts when it was the same twice, as there.
+// children lists the supervisor's children more cheaply than ownChildren. It reads only those of
+// the main thread, because that thread starts all processes, and orphans are reparented to the
+// first living thread of a subreaper. As in ownChildren, the list is accepted once two reads agree.
 func (s *server) children() []int {
 	if s.childList < 0 {
 		return ownChildren()
@@ -26,7 +27,7 @@ func (s *server) children() []int {
 	return last
 }
 
-// readChildren reads a file of children from its beginning.
+// readChildren reads a children file from the beginning.
 func readChildren(fd int) (pids []int) {
 	buf := make([]byte, 4096)
 	n, rest := 0, 0
@@ -44,8 +45,8 @@ func readChildren(fd int) (pids []int) {
 	}
 }
 
-// ownChildren lists the children of every thread of this process. The kernel may leave one out if another one ends meanwhile, so the list
-// counts when it was the same twice.
+// ownChildren lists the children of every thread of this process. The kernel may omit a child if
+// another one exits during the read, so the list is accepted once two reads agree.
 func ownChildren() []int {
 	last := childrenIn("/proc/self/")
 	for range 20 {

@@ -16,20 +16,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNotForked means that the fork server has failed to make a process. It can be started in another way.
+// ErrNotForked means that the fork server failed to create a process. The process can be started in
+// another way.
 var ErrNotForked = errors.New("the fork server has not forked the process")
 
-// ErrGone means that the supervisor has ended, and everything that it had started.
+// ErrGone means that the supervisor and all its processes have ended.
 var ErrGone = errors.New("the supervisor is gone and every execution with it")
 
-// Settings are what a supervisor is told when it starts.
+// Settings configure a supervisor at startup.
 type Settings struct {
-	Boot    string         // BootEnv of its processes, by which leftovers are recognised
+	Boot    string         // BootEnv of its processes, which identifies leftovers
 	Scratch string         // the directory of its log
-	Limits  confine.Limits // of each process but fork servers, because their forks would inherit what they have used of it
-	User    *confine.User  // runs the processes; nil = the user of this program
+	Limits  confine.Limits // per process, except fork servers, whose forks would inherit their usage
+	User    *confine.User  // runs the processes; nil for the user of this program
 	Groups  confine.Groups // for Process.Confine
-	Grace   time.Duration  // between SIGTERM and SIGKILL for what Process.End ends, and for what a process leaves running; 0 = no SIGTERM
+	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.End and leftover subprocesses; 0 for no SIGTERM
 }
 
 // Client is the node's side of a supervisor. mu guards the fields below it.
@@ -43,13 +44,14 @@ type Client struct {
 
 	mu    sync.Mutex
 	last  uint64
-	procs map[uint64]*Process // whose end was not reported; nil = nothing begins any more
+	procs map[uint64]*Process // exit not yet reported; nil once nothing may start
 
 	forkServers map[uint64]func(ForkServerEvent, string)
-	fenced      bool // the supervisor itself has said that everything is dead
+	fenced      bool // the supervisor has reported that everything is dead
 }
 
-// Start starts this program once more as a supervisor. That outlives this process until its last duty is done.
+// Start re-executes this program as a supervisor. The supervisor outlives this process until it has
+// finished its work.
 func Start(s Settings) (*Client, error) {
 	s.Groups.Sweep()
 	settings, err := json.Marshal(s)
@@ -65,7 +67,8 @@ func Start(s Settings) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Not the node's own stderr: a program that waits for its end would wait for the supervisor.
+	// Do not use the node's stderr, or a program that waits for its EOF would wait for the
+	// supervisor.
 	log, err := os.OpenFile(filepath.Join(s.Scratch, "guard.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		conn.Close()
@@ -75,7 +78,7 @@ func Start(s Settings) (*Client, error) {
 	cmd := &exec.Cmd{
 		Path: "/proc/self/exe", Args: []string{processName}, Stderr: log, ExtraFiles: []*os.File{theirs},
 		Env: append(confine.Environ(), bootEnv+"="+s.Boot, settingsEnv+"="+string(settings)),
-		// Its own session: a Ctrl-C in the node's terminal is not for it.
+		// Use a separate session, so that Ctrl-C in the node's terminal does not reach it.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
@@ -90,41 +93,45 @@ func Start(s Settings) (*Client, error) {
 	return c, nil
 }
 
-// Down is closed when nothing that the supervisor has started is alive, and every end was reported.
+// Down returns a channel that is closed when none of the supervisor's processes is alive and every
+// exit has been reported.
 func (c *Client) Down() <-chan struct{} { return c.down }
 
-// Gone is closed when the supervisor itself has ended. That may be a while after Down, because it makes its statement.
+// Gone returns a channel that is closed when the supervisor itself has exited. That may be a while
+// after Down, because it sends its statement first.
 func (c *Client) Gone() <-chan struct{} { return c.gone }
 
-// PID gives the number that the supervisor has in the system.
+// PID returns the supervisor's process ID.
 func (c *Client) PID() int { return c.cmd.Process.Pid }
 
 // Kill kills the supervisor itself, and with it everything that it has started.
 func (c *Client) Kill() { c.cmd.Process.Kill() }
 
-// AliveUntil says when processes with a lease end, in nanoseconds of Boottime, unless it is called again before. 0 = never.
+// AliveUntil sets the deadline, in nanoseconds of Boottime, at which processes with a lease are
+// killed unless it is called again first. Zero means never.
 func (c *Client) AliveUntil(boottime int64) { c.send(message{Op: "alive", Until: boottime}, nil) }
 
-// SetPeers replaces the list of peers that may hear the supervisor's statement, in this order.
+// SetPeers replaces the ordered list of peers that may receive the supervisor's statement.
 func (c *Client) SetPeers(peers []Statement) { c.send(message{Op: "peers", Peers: peers}, nil) }
 
 // KillAll kills every process that the supervisor has started.
 func (c *Client) KillAll() { c.send(message{Op: "killall"}, nil) }
 
-// Quit kills every process that the supervisor has started, and ends the supervisor without a statement.
+// Quit kills every process that the supervisor has started, and ends the supervisor without a
+// statement.
 func (c *Client) Quit() { c.send(message{Op: "quit"}, nil) }
 
-// Busy says whether the end of some process has not been reported yet.
+// Busy reports whether the exit of any process has not been reported yet.
 func (c *Client) Busy() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.procs) > 0
 }
 
-// Spawn starts a process and returns when it has started. The function ended is called once, from another goroutine, when the process is reaped
-// and nothing that it had started is alive.
+// Spawn starts a process and returns when it has started. ended is called once, from another
+// goroutine, when the process has been reaped and none of its descendants is alive.
 func (c *Client) Spawn(spec Spec, ended func(ExitStatus)) (*Process, error) {
-	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), over: make(chan struct{}), ended: ended}
+	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), ended: ended}
 	c.mu.Lock()
 	if c.procs == nil {
 		c.mu.Unlock()
@@ -149,23 +156,23 @@ func (c *Client) Spawn(spec Spec, ended func(ExitStatus)) (*Process, error) {
 	return p, nil
 }
 
-// ForkServerEvent is what the supervisor tells of a fork server.
+// ForkServerEvent is an event that the supervisor reports for a fork server.
 type ForkServerEvent string
 
-// The events of a fork server. The text of the last two is the reason.
+// Fork server events. For the last two, the accompanying string is the reason.
 const (
 	ForkServerReady   ForkServerEvent = "forkServerReady"
 	ForkServerRefused ForkServerEvent = "forkServerRefused" // what it has imported must not be forked
 	ForkServerEnded   ForkServerEvent = "forkServerEnded"   // always the last event
 )
 
-// StartForkServer starts a process of our SDK that makes others out of itself, for Spec.From. The function hear is called for each event, unless
-// the supervisor ends before. It may block the client for a moment only.
-func (c *Client) StartForkServer(argv, env []string, dir string, hear func(ForkServerEvent, string)) (uint64, error) {
+// StartForkServer starts a process of our SDK that forks others, for Spec.From. onEvent is called
+// for each event, unless the supervisor ends first. It may block the client only briefly.
+func (c *Client) StartForkServer(argv, env []string, dir string, onEvent func(ForkServerEvent, string)) (uint64, error) {
 	c.mu.Lock()
 	c.last++
 	id := forkServerIDs + c.last
-	c.forkServers[id] = hear
+	c.forkServers[id] = onEvent
 	c.mu.Unlock()
 	err := c.send(message{Op: "forkServer", ID: id, Argv: argv, Env: env, Dir: dir}, nil)
 	if err != nil {
@@ -179,7 +186,7 @@ func (c *Client) StartForkServer(argv, env []string, dir string, hear func(ForkS
 // KillForkServer kills a fork server. ForkServerEnded follows.
 func (c *Client) KillForkServer(id uint64) { c.send(message{Op: "kill", ID: id}, nil) }
 
-// DropForkServer kills a fork server of which no more events are wanted.
+// DropForkServer kills a fork server and stops reporting its events.
 func (c *Client) DropForkServer(id uint64) {
 	c.mu.Lock()
 	delete(c.forkServers, id)
@@ -187,7 +194,8 @@ func (c *Client) DropForkServer(id uint64) {
 	c.KillForkServer(id)
 }
 
-// send never blocks for long: a supervisor that does not read is killed, and its children with it.
+// send sends a message to the supervisor. It never blocks for long: a supervisor that does not read
+// is killed, along with its children.
 func (c *Client) send(m message, files []*os.File) error {
 	err := sendMessage(c.conn, m, files, 2*time.Second)
 	if err != nil && !errors.Is(err, errTooLong) {
@@ -204,7 +212,7 @@ func (c *Client) take(id uint64) *Process {
 	return p
 }
 
-// listen is the only goroutine of the client. It ends when the supervisor has.
+// listen is the client's only goroutine. It returns when the supervisor has exited.
 func (c *Client) listen() {
 	buf := make([]byte, maxPacket)
 	for {
@@ -213,7 +221,7 @@ func (c *Client) listen() {
 			break
 		}
 		if m, _, err := parsePacket(buf[:n], nil); err == nil {
-			c.hear(m)
+			c.handleMessage(m)
 		}
 	}
 	c.conn.Close()
@@ -222,24 +230,24 @@ func (c *Client) listen() {
 	c.mu.Unlock()
 	if !fenced {
 		c.sweep()
-		c.bury()
+		c.reportAllGone()
 	}
 	c.cmd.Wait()
 	close(c.gone)
 }
 
-func (c *Client) hear(m message) {
+func (c *Client) handleMessage(m message) {
 	switch m.Op {
 	case string(ForkServerReady), string(ForkServerRefused), string(ForkServerEnded):
 		event := ForkServerEvent(m.Op)
 		c.mu.Lock()
-		hear := c.forkServers[m.ID]
+		onEvent := c.forkServers[m.ID]
 		if event == ForkServerEnded {
 			delete(c.forkServers, m.ID)
 		}
 		c.mu.Unlock()
-		if hear != nil {
-			hear(event, m.Text)
+		if onEvent != nil {
+			onEvent(event, m.Text)
 		}
 	case "notForked":
 		c.mu.Lock()
@@ -275,8 +283,8 @@ func (c *Client) hear(m message) {
 	case "exited":
 		if p := c.take(m.ID); p != nil && m.Status != nil {
 			p.used = m.Status.Used
-			close(p.over)
-			if !p.live { // it ended so soon that its end was reported before its start
+			close(p.exited)
+			if !p.live { // it exited so quickly that its exit was reported before its start
 				p.live = true
 				p.started <- nil
 			}
@@ -286,18 +294,18 @@ func (c *Client) hear(m message) {
 		c.mu.Lock()
 		c.fenced = true
 		c.mu.Unlock()
-		c.bury()
+		c.reportAllGone()
 	}
 }
 
-// bury reports the end of everything that is left, and lets nothing new begin.
-func (c *Client) bury() {
+// reportAllGone reports the end of all remaining processes and prevents new ones from starting.
+func (c *Client) reportAllGone() {
 	c.mu.Lock()
 	procs := c.procs
 	c.procs = nil
 	c.mu.Unlock()
 	for _, p := range procs {
-		close(p.over)
+		close(p.exited)
 		if !p.live {
 			p.started <- ErrGone
 			continue
@@ -307,7 +315,8 @@ func (c *Client) bury() {
 	close(c.down)
 }
 
-// sweep ends what a supervisor that was killed may have left. PDEATHSIG ends only the leaders of its groups.
+// sweep kills the processes that a killed supervisor may have left. PDEATHSIG ends only the leaders
+// of its process groups.
 func (c *Client) sweep() {
 	if c.boot == "" {
 		return

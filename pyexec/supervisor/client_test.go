@@ -15,10 +15,10 @@ func TestMain(m *testing.M) {
 func TestEndReportedBeforeTheStartDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	ends := 0
-	p := &Process{started: make(chan error, 1), over: make(chan struct{}), ended: func(ExitStatus) { ends++ }}
+	p := &Process{started: make(chan error, 1), exited: make(chan struct{}), ended: func(ExitStatus) { ends++ }}
 	c := &Client{procs: map[uint64]*Process{7: p}}
-	c.hear(message{Op: "exited", ID: 7, Status: &ExitStatus{}})
-	c.hear(message{Op: "started", ID: 7, Pid: 1})
+	c.handleMessage(message{Op: "exited", ID: 7, Status: &ExitStatus{}})
+	c.handleMessage(message{Op: "started", ID: 7, Pid: 1})
 	select {
 	case err := <-p.started:
 		if err != nil || ends != 1 {

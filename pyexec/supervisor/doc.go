@@ -1,8 +1,11 @@
-// Package supervisor starts processes, watches them, and ends them in time, even if the program that wants them hangs.
+// Package supervisor starts processes, watches them, and ends them in time, even if the program
+// that wants them hangs.
 //
-// A node that hangs cannot kill its executions, and the kernel's signal for the death of a parent (PDEATHSIG) reaches one process and not its
-// group. So the parent of all executions is a small process that does nothing else: this program once more, started under the name coflux-guard
-// in a session of its own. The node holds a Client of it. The two speak over a socket pair (see message).
+// A node that hangs cannot kill its executions, and the kernel's signal for the death of a parent
+// (PDEATHSIG) reaches one process and not its group. So the parent of all executions is a small
+// process that does nothing else: this program once more, started under the name coflux-guard in a
+// session of its own. The node holds a Client of it. The two speak over a socket pair (see
+// message).
 //
 //	node ── Client ── socket pair ── supervisor ── starts, or has forked ──> processes
 //
@@ -18,5 +21,6 @@
 //     of the process that started them (see markOf).
 //   - If the supervisor itself is killed, PDEATHSIG ends its children, and the Client ends the rest.
 //
-// A supervisor that is stopped (SIGSTOP) kills nothing while it is stopped. Processes of its own user can stop or kill it.
+// A supervisor that is stopped (SIGSTOP) kills nothing while it is stopped. Processes of its own
+// user can stop or kill it.
 package supervisor

@@ -12,37 +12,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forkLimit is how long a fork may take before the fork server is killed.
-const forkLimit = 10 * time.Second
+// forkTimeout is how long a fork may take before the fork server is killed.
+const forkTimeout = 10 * time.Second
 
-// lastWords is how much is kept of what a fork server has printed.
-const lastWords = 2 << 10
+// outputTailSize is how many trailing bytes of a fork server's output are kept.
+const outputTailSize = 2 << 10
 
-// forkServerIDs is above the ids of all executors.
+// forkServerIDs is greater than every executor ID.
 const forkServerIDs = uint64(1) << 62
 
-// forkServer is a process of our SDK that has imported modules and makes executors out of itself (sdk/coflux/_runtime/_fork_server.py). These become children of
-// the supervisor, so all that holds for started executors holds for forked ones, and the end of a fork server costs no execution. The server's mu
-// guards pending and dead.
+// forkServer is a process of our SDK that has imported modules and makes executors out of itself
+// (sdk/coflux/_runtime/_fork_server.py). These become children of the supervisor, so all that holds
+// for started executors holds for forked ones, and the end of a fork server costs no execution. The
+// server's mu guards pending and dead.
 type forkServer struct {
-	id      uint64
-	conn    *net.UnixConn
-	said    chan string            // gets the last that it has printed, when it has ended
-	reaped  chan ExitStatus        // gets how it has ended, when its group is gone
-	pending map[uint64]*time.Timer // the limits of the forks that it was asked for
-	dead    bool
-	pid     int
-	base    int64 // the memory that its forks share with it; it belongs to listenTo
+	id         uint64
+	conn       *net.UnixConn
+	outputTail chan string            // receives the tail of its output after it exits
+	reaped     chan ExitStatus        // receives its exit status once its group is gone
+	pending    map[uint64]*time.Timer // timeouts of the requested forks
+	dead       bool
+	pid        int
+	base       int64 // memory shared with its forks; owned by listenTo
 }
 
-// fork asks a fork server for an executor. If it does not make one, the node is told and starts the executor in another way.
+// fork requests an executor from a fork server. If that fails, the node is notified and starts the
+// executor another way.
 func (s *server) fork(m message, fds []int) {
-	if !s.askFor(m, fds) {
+	if !s.requestFork(m, fds) {
 		s.out.put(message{Op: "notForked", ID: m.ID})
 	}
 }
 
-func (s *server) askFor(m message, fds []int) bool {
+func (s *server) requestFork(m message, fds []int) bool {
 	s.mu.Lock()
 	t := s.forkServers[m.From]
 	ok := t != nil && !t.dead
@@ -50,32 +52,33 @@ func (s *server) askFor(m message, fds []int) bool {
 	if s.ruleset >= 0 {
 		files = append(files, s.ruleset)
 	}
-	if ok && t.ask(s.order(m.ID), files) == nil {
-		t.pending[m.ID] = time.AfterFunc(forkLimit, func() { s.kill(t.id) })
+	if ok && t.send(s.forkRequest(m.ID), files) == nil {
+		t.pending[m.ID] = time.AfterFunc(forkTimeout, func() { s.kill(t.id) })
 		s.mu.Unlock()
 		return true
 	}
 	s.mu.Unlock()
 	if ok {
-		s.kill(t.id) // it does not read
+		s.kill(t.id) // it is not reading
 	}
 	return false
 }
 
-// ask does not wait, because a fork server that does not read must not hold the supervisor up.
-func (t *forkServer) ask(order []byte, fds []int) error {
-	return sendNow(t.conn, order, unix.UnixRights(fds...))
+// send does not block, because a fork server that is not reading must not stall the supervisor.
+func (t *forkServer) send(request []byte, fds []int) error {
+	return sendNow(t.conn, request, unix.UnixRights(fds...))
 }
 
-// startForkServer starts a fork server, or says why it cannot. The thread that starts processes calls it.
+// startForkServer starts a fork server, or reports to the node why it cannot. It runs on the thread
+// that starts processes.
 func (s *server) startForkServer(m message) {
 	if err := s.tryForkServer(m); err != nil {
 		s.out.put(message{Op: string(ForkServerEnded), ID: m.ID, Text: fmt.Sprintf("it cannot be started: %v", err)})
 	}
 }
 
-// tryForkServer gives the fork server the same descriptors as an executor, so that Python sets its streams up in the same way, and one more: the
-// socket for forks.
+// tryForkServer starts the fork server with the same descriptors as an executor, so that Python
+// sets up its streams the same way, plus the socket for fork requests.
 func (s *server) tryForkServer(m message) error {
 	null, err := os.Open(os.DevNull)
 	if err != nil {
@@ -99,7 +102,7 @@ func (s *server) tryForkServer(m message) error {
 	}
 	defer w.Close()
 	t := &forkServer{
-		id: m.ID, conn: conn, said: make(chan string, 1), reaped: make(chan ExitStatus, 1), pending: map[uint64]*time.Timer{},
+		id: m.ID, conn: conn, outputTail: make(chan string, 1), reaped: make(chan ExitStatus, 1), pending: map[uint64]*time.Timer{},
 	}
 	files := []uintptr{null.Fd(), w.Fd(), w.Fd(), null.Fd(), null.Fd(), theirs.Fd()}
 	s.mu.Lock()
@@ -115,35 +118,36 @@ func (s *server) tryForkServer(m message) error {
 	}
 	t.pid = pid
 	s.afterStart(pid)
-	go func() { t.said <- readTail(r) }()
+	go func() { t.outputTail <- readTail(r) }()
 	go s.listenTo(t)
 	return nil
 }
 
-// order is what a fork server is asked for. The supervisor cannot change limits of another user's processes, so an executor of another user sets
-// them itself, before any code of the user runs in it. It does the same with its mark, and enforces the ruleset.
-func (s *server) order(id uint64) []byte {
-	order := struct {
+// forkRequest encodes a request to a fork server. The supervisor cannot change the limits of
+// another user's processes, so an executor that runs as another user sets them itself before any
+// user code runs. It also sets its own mark and enforces the ruleset.
+func (s *server) forkRequest(id uint64) []byte {
+	request := struct {
 		ID     uint64          `json:"id"`
 		Mark   uint64          `json:"mark,omitempty"`
 		Limits *confine.Limits `json:"limits,omitempty"`
 	}{ID: id}
 	if s.User != nil {
-		order.Mark, order.Limits = markOf(s.Boot, id), &s.Limits
+		request.Mark, request.Limits = markOf(s.Boot, id), &s.Limits
 	}
-	text, _ := json.Marshal(order) // numbers
+	text, _ := json.Marshal(request) // only numbers, cannot fail
 	return text
 }
 
-// readTail reads f to its end and returns the last of it.
+// readTail reads f to EOF and returns the tail of the data.
 func readTail(f *os.File) string {
 	defer f.Close()
 	var tail []byte
-	buf := make([]byte, lastWords)
+	buf := make([]byte, outputTailSize)
 	for {
 		n, err := f.Read(buf)
 		tail = append(tail, buf[:n]...)
-		tail = append([]byte(nil), tail[max(0, len(tail)-lastWords):]...)
+		tail = append([]byte(nil), tail[max(0, len(tail)-outputTailSize):]...)
 		if err != nil {
 			return strings.TrimSpace(string(tail))
 		}
@@ -167,7 +171,7 @@ func (s *server) listenTo(t *forkServer) {
 		switch {
 		case json.Unmarshal(buf[:n], &a) != nil:
 		case a.Ready:
-			t.base = confine.Figures(procDir(t.pid) + "status")["RssAnon"]
+			t.base = confine.ReadStats(procDir(t.pid) + "status")["RssAnon"]
 			s.out.put(message{Op: string(ForkServerReady), ID: t.id})
 		case a.Refused != "":
 			s.out.put(message{Op: string(ForkServerRefused), ID: t.id, Text: a.Refused})
@@ -184,7 +188,7 @@ func (s *server) listenTo(t *forkServer) {
 	status := <-t.reaped
 	t.conn.Close()
 	why := fmt.Sprintf("it has ended (%s)", status)
-	if said := <-t.said; said != "" {
+	if said := <-t.outputTail; said != "" {
 		why += ": " + said[strings.LastIndexByte(said, '\n')+1:]
 	}
 	if !s.fencing.Load() {
@@ -195,18 +199,20 @@ func (s *server) listenTo(t *forkServer) {
 	}
 }
 
-// forked takes a new executor over. It is a child of the supervisor already: the fork server reports it only then. The node hears of it after that
-// and gives it a job, so no code of the user runs in a process that the supervisor does not know.
+// forked adopts a new executor. The fork server reports it only once it is a child of the
+// supervisor. The node is notified afterwards and then sends it a job, so no user code runs in a
+// process that the supervisor does not track.
 func (s *server) forked(t *forkServer, id uint64, pid int) {
 	s.mu.Lock()
 	limit, ok := t.pending[id]
 	delete(t.pending, id)
-	// Nothing is reaped while the lock is held. So a child that has ended was reaped before, or is known when it is reaped.
+	// Nothing is reaped while the lock is held, so a child that has exited was either reaped
+	// earlier or is registered by the time it is reaped.
 	known := ok && pid > 0 && s.procs[pid] == 0 && unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil
 	if known {
 		s.procs[pid], s.meters[id] = id, newMeter(pid, t.base)
-		unix.Setpgid(pid, pid) // it has started nothing yet; killing its group must find one
-		if s.User == nil {     // otherwise it has done both itself
+		unix.Setpgid(pid, pid) // no children yet; the group must exist to be killed
+		if s.User == nil {     // otherwise the executor does both itself
 			setMark(pid, markOf(s.Boot, id))
 			s.Limits.Apply(pid)
 		}
@@ -229,7 +235,7 @@ func (s *server) notForked(id uint64, limit *time.Timer) {
 	s.out.put(message{Op: "notForked", ID: id})
 }
 
-// forkServerGone takes note of the end of a fork server; false if the process was none.
+// forkServerGone records the exit of a fork server. It returns false if id is not a fork server.
 func (s *server) forkServerGone(id uint64, status ExitStatus) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,34 +10,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// graces are the executors whose processes may still end by themselves. The server's mu guards it. A timer ends the grace; there is none as long as
-// nobody was asked to end.
+// gracePeriods holds the executors whose processes may still exit on their own. The server's mu
+// guards it. A timer ends the grace period; the timer is nil until a process has been asked to
+// terminate.
 //
-// Only the end of a single execution has a grace. Everything that leases rest on (their end, the end of the node, killall, quit) kills at once
-// and ends all graces (../../node/RULES.md 5).
-type graces struct{ timers map[uint64]*time.Timer }
+// Only the end of a single execution has a grace period. Everything that leases depend on (lease
+// expiry, the node's exit, killall, quit) kills immediately and ends all grace periods
+// (../../node/RULES.md 5).
+type gracePeriods struct{ timers map[uint64]*time.Timer }
 
-func newGraces() graces { return graces{timers: map[uint64]*time.Timer{}} }
+func newGracePeriods() gracePeriods { return gracePeriods{timers: map[uint64]*time.Timer{}} }
 
-func (s graces) lasts(id uint64) bool {
+func (s gracePeriods) active(id uint64) bool {
 	_, lasts := s.timers[id]
 	return lasts
 }
 
-func (s graces) over(id uint64) {
+func (s gracePeriods) remove(id uint64) {
 	if t := s.timers[id]; t != nil {
 		t.Stop()
 	}
 	delete(s.timers, id)
 }
 
-func (s graces) allOver() {
+func (s gracePeriods) removeAll() {
 	for id := range s.timers {
-		s.over(id)
+		s.remove(id)
 	}
 }
 
-// end sends SIGTERM to the group of an executor, and SIGKILL after the grace. A second call does not prolong the grace.
+// end sends SIGTERM to an executor's process group, and SIGKILL after the grace period. A second
+// call does not extend the grace period.
 func (s *server) end(id uint64) {
 	if s.Grace <= 0 {
 		s.kill(id)
@@ -45,7 +48,7 @@ func (s *server) end(id uint64) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.grace.lasts(id) || s.fencing.Load() {
+	if s.grace.active(id) || s.fencing.Load() {
 		return
 	}
 	for pid, owner := range s.procs {
@@ -56,31 +59,33 @@ func (s *server) end(id uint64) {
 	}
 }
 
-// spare gives what an executor has left a grace if the executor has ended by itself; called with mu held.
-func (s *server) spare(id uint64, how *childInfo) bool {
-	if id >= forkServerIDs || how.killed() || s.fencing.Load() {
+// grantGrace starts a grace period for an executor's leftover processes if the executor exited on
+// its own. The caller must hold mu.
+func (s *server) grantGrace(id uint64, info *childInfo) bool {
+	if id >= forkServerIDs || info.killed() || s.fencing.Load() {
 		return false
 	}
 	s.grace.timers[id] = nil
 	return true
 }
 
-// settling is how long processes may go on after the one that has started them before they are asked to end. Helpers such as the resource tracker of
-// multiprocessing notice its end, tidy up and leave.
-const settling = 500 * time.Millisecond
+// settleTime is how long processes may outlive their parent before they are asked to terminate.
+// Helpers such as the multiprocessing resource tracker detect the parent's exit, clean up and exit.
+const settleTime = 500 * time.Millisecond
 
-// letLeave waits as long as the grace of an executor lasts for what it has left running. It asks each of these processes once to end, and returns the
-// commands of those that it had to ask. What these have started in turn comes to light later, and is not named.
-func (s *server) letLeave(id uint64, pgid int) (commands []string) {
+// awaitLeftovers waits for an executor's leftover processes until its grace period ends. It asks
+// each of them once to terminate, and returns the commands of those it had to ask. Their own
+// children are discovered later and are not listed.
+func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 	s.mu.Lock()
-	cancelled := s.grace.timers[id] != nil // its group was asked
+	cancelled := s.grace.timers[id] != nil // its group was already signaled
 	s.mu.Unlock()
 	asked, named := map[int]bool{}, false
 	pause := time.Millisecond
-	for began := time.Now(); s.lingers(id) && s.remains(id, pgid); time.Sleep(pause) {
-		pause = min(2*pause, 25*time.Millisecond) // most leave soon, and each look costs some system calls for each process
+	for began := time.Now(); s.inGracePeriod(id) && s.remains(id, pgid); time.Sleep(pause) {
+		pause = min(2*pause, 25*time.Millisecond) // most exit soon; each poll costs system calls per process
 		s.reap()
-		if !cancelled && time.Since(began) < settling {
+		if !cancelled && time.Since(began) < settleTime {
 			continue
 		}
 		for _, pid := range s.signalStrays(id, 0) {
@@ -101,7 +106,7 @@ func (s *server) letLeave(id uint64, pgid int) (commands []string) {
 		}
 		named = true
 		s.mu.Lock()
-		if s.grace.lasts(id) && s.grace.timers[id] == nil {
+		if s.grace.active(id) && s.grace.timers[id] == nil {
 			s.grace.timers[id] = time.AfterFunc(s.Grace, func() { s.kill(id) })
 		}
 		s.mu.Unlock()
@@ -109,19 +114,20 @@ func (s *server) letLeave(id uint64, pgid int) (commands []string) {
 	return commands[:min(len(commands), maxCommands)]
 }
 
-// maxCommands is how many commands an ExitStatus has at most, and maxCommand the length of each.
+// maxCommands is the maximum number of commands in an ExitStatus, and maxCommand the maximum length
+// of each.
 const (
 	maxCommands = 5
 	maxCommand  = 200
 )
 
-func (s *server) lingers(id uint64) bool {
+func (s *server) inGracePeriod(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.grace.lasts(id)
+	return s.grace.active(id)
 }
 
-// commandOf gives the command line of a process, "" if it has ended.
+// commandOf returns the command line of a process, or "" if it has exited.
 func commandOf(pid int) string {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if err != nil {

@@ -5,26 +5,27 @@ import (
 	"strings"
 )
 
-// confine puts an executor into a control group of its own, before it has its job. That takes milliseconds, for which nothing else waits.
+// confine moves an executor into its own cgroup before it receives its job. This takes milliseconds
+// and blocks nothing else.
 func (s *server) confine(m message) {
 	text := ""
-	if err := s.enter(m); err != nil {
+	if err := s.enterCgroup(m); err != nil {
 		text = err.Error()
 	}
 	s.out.put(message{Op: "done", ID: m.ID, Text: text})
 }
 
-func (s *server) enter(order message) error {
-	m := s.meterOf(order.ID)
+func (s *server) enterCgroup(request message) error {
+	m := s.meterOf(request.ID)
 	if m == nil {
-		return nil // it has ended, which is reported
+		return nil // it has exited, which is reported separately
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.reaped {
 		return nil
 	}
-	group, err := s.Groups.New(fmt.Sprintf("%s-%d", strings.ReplaceAll(s.Boot, "/", "-"), order.ID), order.Memory, order.Processors)
+	group, err := s.Groups.New(fmt.Sprintf("%s-%d", strings.ReplaceAll(s.Boot, "/", "-"), request.ID), request.Memory, request.Processors)
 	if err != nil {
 		return err
 	}
@@ -32,8 +33,8 @@ func (s *server) enter(order message) error {
 	return group.Add(m.pid)
 }
 
-// removeGroup removes the group of an executor; false if it is not empty yet.
-func (s *server) removeGroup(id uint64) bool {
+// removeCgroup removes an executor's cgroup. It returns false if the cgroup is not yet empty.
+func (s *server) removeCgroup(id uint64) bool {
 	m := s.meterOf(id)
 	if m == nil {
 		return true

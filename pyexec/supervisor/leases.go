@@ -4,20 +4,22 @@ import (
 	"time"
 )
 
-// leases say for each executor with a lease how much later than Client.AliveUntil it ends. For an executor that was killed at the end of its
-// lease it is leaseEnded. The server's mu guards it.
+// leases maps each executor with a lease to how long after Client.AliveUntil the lease expires. The
+// value is leaseEnded for an executor that was killed because its lease expired. The server's mu
+// guards it.
 type leases map[uint64]time.Duration
 
 const leaseEnded time.Duration = -1
 
-// over forgets a process that has ended, and says whether it was killed at the end of its lease.
-func (l leases) over(id uint64) bool {
+// remove deletes the entry of a process that has exited, and reports whether it was killed because
+// its lease expired.
+func (l leases) remove(id uint64) bool {
 	was := l[id] == leaseEnded
 	delete(l, id)
 	return was
 }
 
-// lease begins or changes a lease.
+// lease starts or updates a lease.
 func (s *server) lease(id uint64, extra time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -28,11 +30,13 @@ func (s *server) lease(id uint64, extra time.Duration) {
 	}
 }
 
-// maxNap bounds a wait, because Go's timers stand still while the machine sleeps, and leases do not.
-const maxNap = 100 * time.Millisecond
+// maxLeaseWait bounds the wait between lease checks, because Go's timers stop while the machine is
+// suspended and leases do not.
+const maxLeaseWait = 100 * time.Millisecond
 
-// nextLook says when the server has to look at the leases, unless a message comes before; zero if there are none that end.
-func (s *server) nextLook() time.Time {
+// nextLeaseCheck returns when the server must check the leases unless a message arrives first, or
+// the zero time if no lease can expire.
+func (s *server) nextLeaseCheck() time.Time {
 	if s.until == 0 {
 		return time.Time{}
 	}
@@ -42,14 +46,15 @@ func (s *server) nextLook() time.Time {
 	if !leased {
 		return time.Time{}
 	}
-	nap := maxNap
+	wait := maxLeaseWait
 	if left := time.Duration(s.until - Boottime()); left > 0 {
-		nap = min(left, maxNap)
+		wait = min(left, maxLeaseWait)
 	}
-	return time.Now().Add(nap)
+	return time.Now().Add(wait)
 }
 
-// endLeases kills the executors whose leases have run out, and what they have left, without a grace.
+// endLeases kills the executors whose leases have expired, and their leftover processes, without a
+// grace period.
 func (s *server) endLeases(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

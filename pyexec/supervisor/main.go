@@ -13,26 +13,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processName is the argv[0] by which a process of this program knows that it is to be a supervisor.
+// processName is the argv[0] that makes this program run as a supervisor.
 const processName = "coflux-guard"
 
 const (
-	// bootEnv tells the supervisor for whose processes it answers. It is not BootEnv, so that no sweep takes the supervisor for one of them.
+	// bootEnv passes the supervisor the boot whose processes it is responsible for. It differs from
+	// BootEnv so that a sweep does not mistake the supervisor for one of them.
 	bootEnv = "COFLUX_GUARD_BOOT"
-	// settingsEnv tells the supervisor its Settings, as JSON.
+	// settingsEnv passes the supervisor its Settings, as JSON.
 	settingsEnv = "COFLUX_GUARD_SETTINGS"
 )
 
-// Main runs the supervisor and returns true if this process was started as one. Every program that uses a Client calls it first in main, and
-// returns at once if it gets true. The same holds for the TestMain of a package.
+// Main runs the supervisor and returns true if this process was started as one. Every program that
+// uses a Client must call it first in main, or in TestMain, and return immediately if the result is
+// true.
 func Main() bool {
 	confine.Main()
 	if len(os.Args) == 0 || os.Args[0] != processName {
 		return false
 	}
-	// PDEATHSIG is sent when the thread that forked ends, so this goroutine keeps its thread until the process ends. It only starts processes:
-	// to wake another thread for each message costs more than most messages. For the same reason there is one processor, because with a second
-	// one Go lets threads look for work that one thread does in some microseconds.
+	// PDEATHSIG is sent when the forking thread exits, so this goroutine keeps its thread until the
+	// process exits. It only starts processes, because waking another thread for each message costs
+	// more than handling most messages. GOMAXPROCS is 1 for the same reason: with more, Go's
+	// threads spin for work that one thread does in a few microseconds.
 	runtime.LockOSThread()
 	runtime.GOMAXPROCS(1)
 	starts := make(chan func())
@@ -48,11 +51,14 @@ func Main() bool {
 	return true
 }
 
-// run serves the node until it quits or dies, then kills everything, and makes the statement if the node has died.
+// run serves the node until it quits or dies, then kills all processes and, if the node died, sends
+// the Statement to a peer.
 func run(starts chan<- func()) error {
-	// Caught and dropped, not ignored: executors and everything that they start would inherit that a signal is ignored.
+	// Catch and drop these signals instead of ignoring them: executors and their descendants would
+	// inherit the ignored disposition.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT, unix.SIGPIPE)
-	// Orphans of executors become children of the supervisor and not of init, so it can find and end those that left their group.
+	// Orphans of executors are reparented to the supervisor instead of init, so it can find and
+	// kill those that left their process group.
 	unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	conn, err := controlConn(os.NewFile(3, "supervisor-control"))
 	if err != nil {
@@ -70,15 +76,15 @@ func run(starts chan<- func()) error {
 	go s.out.run()
 	go s.reapOrphans()
 	go s.sampleAll()
-	quiet := s.serve()
+	quit := s.serve()
 	s.fencing.Store(true)
-	alone := s.killEverything(5 * time.Second)
+	allDead := s.killEverything(5 * time.Second)
 	s.out.put(message{Op: "fenced"})
 	s.out.close(time.Second)
-	if !alone {
+	if !allDead {
 		return errors.New("some processes would not die within 5 s; no statement is made")
 	}
-	if !quiet {
+	if !quit {
 		makeStatement(s.peers, 10*time.Second)
 	}
 	return nil

@@ -11,23 +11,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The mark of a process tells which executor has started it. Programs such as timeout make a process group of their own, daemons a session, and
-// env -i clears the environment, but every process inherits the limit of file locks, which Linux has not enforced since version 2.4. The mark is
-// the soft limit, because that can always be set again. Where it cannot be set, strays live until the supervisor ends.
+// A process's mark identifies the executor that started it. Programs such as timeout create their
+// own process group, daemons create a session, and env -i clears the environment, but every process
+// inherits the file lock limit, which Linux has not enforced since version 2.4. The mark is the
+// soft limit, because that can always be set again. Where it cannot be set, stray processes live
+// until the supervisor exits.
 
-// markOf gives the mark of an executor and of everything that it starts. Those of fork servers are above 1<<62.
+// markOf returns the mark of an executor and its descendants. The marks of fork servers are above
+// 1<<62.
 func markOf(boot string, id uint64) uint64 {
 	return id&forkServerIDs | bootMark(boot)<<32 | id&(1<<32-1)
 }
 
-// bootMark gives the part of the mark that all processes of a supervisor have: 30 bits.
+// bootMark returns the 30 bits of the mark that all processes of a supervisor share.
 func bootMark(boot string) uint64 {
 	h := fnv.New32a()
 	h.Write([]byte(boot))
 	return uint64(h.Sum32() >> 2)
 }
 
-// readMark gives the mark of a process, which may be a zombie; ESRCH means that the process was reaped.
+// readMark returns the mark of a process, which may be a zombie. ESRCH means that the process was
+// reaped.
 func readMark(pid int) (uint64, error) {
 	var locks unix.Rlimit
 	err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &locks)
@@ -37,7 +41,7 @@ func readMark(pid int) (uint64, error) {
 	return locks.Cur, err
 }
 
-// readLocks reads the limit from a text that every user may read.
+// readLocks reads the file lock limit from a file in /proc that every user can read.
 func readLocks(pid int) (uint64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid))
 	if err != nil {
@@ -51,7 +55,7 @@ func readLocks(pid int) (uint64, error) {
 	return strconv.ParseUint(soft, 10, 64)
 }
 
-// setMark marks a process, 0 = this one, and returns the mark that it had.
+// setMark sets the mark of a process (0 means this one) and returns the previous mark.
 func setMark(pid int, mark uint64) (uint64, error) {
 	var locks unix.Rlimit
 	if err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &locks); err != nil {
@@ -62,7 +66,8 @@ func setMark(pid int, mark uint64) (uint64, error) {
 	return was, unix.Prlimit(pid, unix.RLIMIT_LOCKS, &locks, nil)
 }
 
-// CanFindStrays says why processes that leave the group of their executor may outlive it, if they may: they cannot be marked.
+// CanFindStrays returns an error if processes cannot be marked, in which case those that leave
+// their executor's process group may outlive the executor.
 func CanFindStrays() error {
 	var locks unix.Rlimit
 	if err := unix.Prlimit(0, unix.RLIMIT_LOCKS, nil, &locks); err != nil {
@@ -74,7 +79,8 @@ func CanFindStrays() error {
 	return unix.Prlimit(0, unix.RLIMIT_LOCKS, &locks, nil)
 }
 
-// startedBy says whether a process was started by the supervisor with this boot, or by one of its processes.
+// startedBy returns a function that reports whether a process descends from the supervisor with the
+// given boot.
 func startedBy(boot string) func(pid int) bool {
 	return func(pid int) bool {
 		mark, err := readMark(pid)

@@ -9,21 +9,23 @@ import (
 )
 
 const (
-	// sampleEvery is how often the supervisor looks at executors that work. Those that only wait are looked at less and less, down to every sampleRarely.
-	sampleEvery, sampleRarely = time.Second, 8 * time.Second
-	// sampleShare keeps looking cheap: the pause after a look is at least so many times as long as the look.
-	sampleShare = 100
+	// sampleInterval is how often the supervisor samples busy executors. Sampling of idle executors
+	// backs off to maxSampleInterval.
+	sampleInterval, maxSampleInterval = time.Second, 8 * time.Second
+	// samplePauseFactor keeps sampling cheap: the pause after a sample is at least this multiple of
+	// the time the sample took.
+	samplePauseFactor = 100
 )
 
-// meter gathers what one executor uses.
+// meter collects the resource usage of one executor.
 type meter struct {
 	pid  int
-	base int64 // resident memory that the process had at its start, and that is not its own
+	base int64 // resident memory at start that is not the process's own
 
 	mu     sync.Mutex // guards the rest
 	group  *confine.Group
 	used   Usage
-	reaped bool // the pid may be that of another process now
+	reaped bool // the pid may have been reused
 	pause  time.Duration
 	next   time.Time
 }
@@ -32,7 +34,7 @@ func newMeter(pid int, base int64) *meter {
 	return &meter{pid: pid, base: base, used: Usage{Shared: base}}
 }
 
-// sample looks at the processes now, and gives all that is known.
+// sample measures the processes and returns the accumulated usage.
 func (m *meter) sample() Usage {
 	m.mu.Lock()
 	group, reaped := m.group, m.reaped
@@ -48,29 +50,30 @@ func (m *meter) sample() Usage {
 	}
 	before := m.used.CPU
 	m.used = m.used.Merge(seen)
-	m.readGroup()
-	if m.pause = min(2*m.pause+sampleEvery, sampleRarely); m.used.CPU > before {
+	m.readCgroup()
+	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > before {
 		m.pause = 0
 	}
-	m.next = began.Add(max(m.pause, sampleShare*time.Since(began)))
+	m.next = began.Add(max(m.pause, samplePauseFactor*time.Since(began)))
 	return m.used
 }
 
-// readGroup is called with mu held.
-func (m *meter) readGroup() {
+// readCgroup merges the usage of the cgroup, if any. The caller must hold mu.
+func (m *meter) readCgroup() {
 	if m.group != nil {
 		g := m.group.Usage()
-		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, Starved: g.Killed && !g.Exceeded, Exceeded: g.Exceeded})
+		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.Killed && !g.Exceeded, Exceeded: g.Exceeded})
 	}
 }
 
-// end takes what the kernel tells of the process when it is reaped. It is called before the control group is removed.
+// end records the usage that the kernel reports when the process is reaped. It is called before the
+// cgroup is removed.
 func (m *meter) end(r *syscall.Rusage) Usage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reaped = true
 	m.used = m.used.Merge(Usage{CPU: (r.Utime.Nano() + r.Stime.Nano()) / 1000, Resident: int64(r.Maxrss) << 10})
-	m.readGroup()
+	m.readCgroup()
 	return m.used
 }
 
@@ -80,9 +83,10 @@ func (m *meter) due(now time.Time) bool {
 	return !now.Before(m.next)
 }
 
-// sampleAll looks at the executors that have had a job, for ever. Short ones are over before they are looked at, and cost nothing.
+// sampleAll samples the executors that have received a job, forever. Short executions finish before
+// their first sample and cost nothing.
 func (s *server) sampleAll() {
-	for now := range time.Tick(sampleEvery) {
+	for now := range time.Tick(sampleInterval) {
 		var busy []*meter
 		s.mu.Lock()
 		for id := range s.leases {
@@ -99,7 +103,8 @@ func (s *server) sampleAll() {
 	}
 }
 
-// measure answers with what an executor has used so far. If its end is reported already, that report is the answer.
+// measure replies with an executor's usage so far. If its exit has already been reported, that
+// report serves as the reply.
 func (s *server) measure(id uint64) {
 	if m := s.meterOf(id); m != nil {
 		go func() { s.out.put(message{Op: "done", ID: id, Used: m.sample()}) }()
@@ -112,7 +117,8 @@ func (s *server) meterOf(id uint64) *meter {
 	return s.meters[id]
 }
 
-// ownPeak is the highest resident memory of the supervisor. The kernel counts it for a process that the supervisor starts, too.
+// ownPeak returns the supervisor's peak resident memory. The kernel also counts it toward each
+// process that the supervisor starts.
 func ownPeak() int64 {
 	var r syscall.Rusage
 	syscall.Getrusage(syscall.RUSAGE_SELF, &r)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// oomWatch knows whether the kernel has ended a process within the last two seconds because memory was short. The kernel does not say which one.
+// oomWatch tracks whether the kernel has OOM-killed a process in the last two seconds. The kernel
+// does not report which process.
 type oomWatch struct {
 	mu       sync.Mutex
 	old, now int64 // the kernel's counter, one to two seconds and up to one second ago
@@ -19,7 +20,7 @@ func newOOMWatch() *oomWatch {
 	return &oomWatch{old: n, now: n}
 }
 
-// run reads the counter once a second, for ever.
+// run reads the counter once a second, forever.
 func (w *oomWatch) run() {
 	for range time.Tick(time.Second) {
 		n := oomKills()
@@ -35,7 +36,7 @@ func (w *oomWatch) recent() bool {
 	return oomKills() > w.old
 }
 
-// oomKills gives how many processes the kernel has ended since it started because memory was short.
+// oomKills returns the number of processes that the kernel has OOM-killed since boot.
 func oomKills() int64 {
 	b, err := os.ReadFile("/proc/vmstat")
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// outbox sends the reports of the supervisor in order. It never makes the supervisor wait, because the node may be stopped and its socket full.
-// mu guards queue, sending and closed.
+// outbox sends the supervisor's reports in order. It never blocks the supervisor, because the node
+// may be stopped and its socket full. mu guards queue, sending and closed.
 type outbox struct {
 	conn *net.UnixConn
 
@@ -24,10 +24,10 @@ func newOutbox(conn *net.UnixConn) *outbox {
 	return &outbox{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
-// put sends a report at once if that is possible. Otherwise run sends it.
+// put sends a report immediately if possible, and otherwise queues it for run.
 func (o *outbox) put(m message) {
 	o.mu.Lock()
-	if len(o.queue) == 0 && !o.sending && o.now(m) {
+	if len(o.queue) == 0 && !o.sending && o.trySend(m) {
 		o.mu.Unlock()
 		return
 	}
@@ -36,20 +36,20 @@ func (o *outbox) put(m message) {
 	o.signal()
 }
 
-func (o *outbox) now(m message) bool {
+func (o *outbox) trySend(m message) bool {
 	b, err := json.Marshal(m)
 	return err == nil && len(b) <= maxPacket && sendNow(o.conn, b, nil) == nil
 }
 
-// close waits until the queue is sent, until the limit at most.
-func (o *outbox) close(limit time.Duration) {
+// close waits until the queue has been sent or the timeout expires.
+func (o *outbox) close(timeout time.Duration) {
 	o.mu.Lock()
 	o.closed = true
 	o.mu.Unlock()
 	o.signal()
 	select {
 	case <-o.done:
-	case <-time.After(limit):
+	case <-time.After(timeout):
 	}
 }
 
@@ -69,7 +69,7 @@ func (o *outbox) run() {
 		o.mu.Unlock()
 		for _, m := range batch {
 			if sendMessage(o.conn, m, nil, time.Hour) != nil {
-				return // the node is gone; the main loop sees it too
+				return // the node is gone; the main loop detects that too
 			}
 		}
 		if len(batch) == 0 {

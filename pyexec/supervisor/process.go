@@ -11,18 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Spec says how a process is started.
+// Spec describes how to start a process.
 type Spec struct {
 	Argv  []string // Argv[0] is an absolute path
-	Env   []string // added to the environment of this program, which has no secrets then
+	Env   []string // added to this program's environment, which has no secrets by then
 	Dir   string
 	Files []*os.File // its descriptors 0, 1, 2, ...; the caller keeps and closes its own copies
 
-	// From is the fork server that makes the process, which needs only Files then. 0 = it is started.
+	// From is the fork server that forks the process, in which case only Files is needed. Zero
+	// means that the process is spawned.
 	From uint64
 }
 
-// Process is a process that the supervisor has started, the leader of a group of its own.
+// Process is a process started by the supervisor. It leads its own process group.
 type Process struct {
 	client  *Client
 	id      uint64
@@ -30,60 +31,65 @@ type Process struct {
 	live    bool // its start was reported; owned by Client.listen
 	started chan error
 	base    int64
-	done    chan message  // the answer to ask
-	over    chan struct{} // closed at its end, when used is set
+	done    chan message  // the reply to call
+	exited  chan struct{} // closed on exit, after used is set
 	used    Usage
 	ended   func(ExitStatus)
 }
 
-// PID gives the number that the process has in the system.
+// PID returns the operating system's process ID.
 func (p *Process) PID() int { return p.pid }
 
-// Alive says whether the end of the process has not been reported yet.
+// Alive reports whether the process is running, that is, its exit has not been reported yet.
 func (p *Process) Alive() bool {
 	p.client.mu.Lock()
 	defer p.client.mu.Unlock()
 	return p.client.procs[p.id] == p
 }
 
-// Kill sends SIGKILL to the group of the process.
+// Kill sends SIGKILL to the process group.
 func (p *Process) Kill() { p.client.send(message{Op: "kill", ID: p.id}, nil) }
 
-// End sends SIGTERM to the group of the process, and SIGKILL when Settings.Grace is over.
+// End sends SIGTERM to the process group, and SIGKILL after Settings.Grace.
 func (p *Process) End() { p.client.send(message{Op: "end", ID: p.id}, nil) }
 
-// Lease begins or changes the lease of the process: it ends by so much later than Client.AliveUntil says. Without a lease it does not end then.
+// Lease starts or updates the process's lease, which expires extra after the time set by
+// Client.AliveUntil. A process without a lease is not killed at that time.
 func (p *Process) Lease(extra time.Duration) {
 	p.client.send(message{Op: "lease", ID: p.id, Extra: int64(extra)}, nil)
 }
 
-// Confine puts the process, and everything that it will start, into a control group. memory bounds the group, in bytes, and processors is its weight
-// when they are short; 0 = no limit, and the weight of one. It returns when that is done. Its error says why it is not possible.
-func (p *Process) Confine(memory int64, processors float64) error {
+// Confine moves the process and its future descendants into a cgroup, and blocks until that is
+// done. memory is the cgroup's limit in bytes (0 means no limit), and cpus is its weight under CPU
+// contention (0 means the weight of one CPU). The error explains why confinement is not possible.
+func (p *Process) Confine(memory int64, cpus float64) error {
 	if p.client.groups.Dir == "" {
 		return errors.New(p.client.groups.Why)
 	}
-	_, err := p.ask(message{Op: "confine", ID: p.id, Memory: memory, Processors: processors})
+	_, err := p.call(message{Op: "confine", ID: p.id, Memory: memory, Processors: cpus})
 	return err
 }
 
-// Measure gives what the process has used so far, or until its end.
+// Measure returns the process's usage so far, or its final usage if it has exited.
 func (p *Process) Measure() Usage {
-	used, _ := p.ask(message{Op: "measure", ID: p.id}) // without a supervisor, nothing is known
+	used, _ := p.call(message{Op: "measure", ID: p.id}) // without a supervisor, the usage is unknown
 	return used
 }
 
-// Base is the resident memory, in bytes, that the process had at its start and that is not its own.
+// Base returns the resident memory, in bytes, that the process had at its start and that is not its
+// own.
 func (p *Process) Base() int64 { return p.base }
 
-// EndStrays ends what the process has started and left in other groups and sessions. It returns when nothing of that is alive.
+// EndStrays kills the process's leftover descendants in other process groups and sessions. It
+// returns when all of them are dead.
 func (p *Process) EndStrays() error {
-	_, err := p.ask(message{Op: "endStrays", ID: p.id})
+	_, err := p.call(message{Op: "endStrays", ID: p.id})
 	return err
 }
 
-// ask waits for the supervisor's answer, or for the end of the process. One question is asked at a time.
-func (p *Process) ask(m message) (Usage, error) {
+// call sends m and waits for the supervisor's reply or the exit of the process. Only one call is in
+// flight at a time.
+func (p *Process) call(m message) (Usage, error) {
 	if err := p.client.send(m, nil); err != nil {
 		return Usage{}, err
 	}
@@ -93,28 +99,28 @@ func (p *Process) ask(m message) (Usage, error) {
 			return Usage{}, errors.New(answer.Text)
 		}
 		return answer.Used, nil
-	case <-p.over:
+	case <-p.exited:
 		return p.used, nil
 	}
 }
 
-// ExitStatus says how a process has ended.
+// ExitStatus describes how a process exited.
 type ExitStatus struct {
 	Code   int  `json:"code"`
 	Signal int  `json:"signal,omitempty"`
-	Gone   bool `json:"gone,omitempty"` // its lease had run out, or the supervisor has ended and everything with it
+	Gone   bool `json:"gone,omitempty"` // its lease expired, or the supervisor exited and took it down
 
-	CPU int64 `json:"cpu,omitempty"` // seconds of processor time, with that of the children that it has waited for
-	OOM bool  `json:"oom,omitempty"` // the kernel ended some process at about that time because memory was short
+	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
+	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
 
-	Over bool `json:"over,omitempty"` // the kernel ended it because it was over the limit of Confine
+	Over bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit of Confine
 
 	Used Usage `json:"used,omitzero"`
 
-	Left []string `json:"left,omitempty"` // the commands of processes that it had left running, and that were ended
+	Left []string `json:"left,omitempty"` // commands of leftover processes that were terminated
 }
 
-// Failed says whether the process has ended in any other way than with exit status 0.
+// Failed reports whether the process ended other than with exit status 0.
 func (s ExitStatus) Failed() bool { return s.Code != 0 || s.Signal != 0 || s.Gone }
 
 func (s ExitStatus) String() string {
@@ -124,11 +130,12 @@ func (s ExitStatus) String() string {
 	return fmt.Sprintf("exit status %d", s.Code)
 }
 
-// Explain says how the process has ended, and why if the limits or a lack of memory may have caused it.
+// Explain describes how the process ended, and adds the cause if it may have been a limit or a lack
+// of memory.
 func (s ExitStatus) Explain(l confine.Limits) string {
 	killed := s.Signal == int(unix.SIGKILL)
 	switch {
-	case s.Signal == int(unix.SIGXCPU) && l.CPU == 0: // it has bounded itself
+	case s.Signal == int(unix.SIGXCPU) && l.CPU == 0: // it set its own limit
 		return fmt.Sprintf("%s: it has used all of its processor time", s)
 	case s.Signal == int(unix.SIGXCPU), killed && l.CPU > 0 && s.CPU >= l.CPU:
 		return fmt.Sprintf("%s: it has used all of its processor time, the limit cpu is %d s", s, l.CPU)

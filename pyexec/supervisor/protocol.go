@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The control socket is a SOCK_SEQPACKET pair. One packet is one message as JSON, with descriptors as SCM_RIGHTS. When one side ends, the other
-// one reads everything that was sent before, then EOF.
+// The control socket is a SOCK_SEQPACKET pair. One packet is one message as JSON, with descriptors
+// as SCM_RIGHTS. When one side ends, the other one reads everything that was sent before, then EOF.
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one) | kill | end (with the grace)
 //	                    lease (begins, or is changed) | confine | measure | endStrays | killall | alive | peers | quit
@@ -22,13 +22,14 @@ import (
 //
 // Both sides are the same program, so the messages may change with each version.
 
-// maxPacket bounds one packet; the kernel refuses to send more than the socket buffer (about 200 KiB).
+// maxPacket is the maximum packet size. The kernel refuses to send more than the socket buffer
+// holds (about 200 KiB).
 const maxPacket = 180 << 10
 
-// maxFiles is how many descriptors a packet may carry.
+// maxFiles is the maximum number of descriptors in a packet.
 const maxFiles = 8
 
-// message is what both sides say. Most fields belong to some operations only.
+// message is a control message in either direction. Most fields apply only to some operations.
 type message struct {
 	Op    string      `json:"op"`
 	ID    uint64      `json:"id,omitempty"`
@@ -40,7 +41,7 @@ type message struct {
 	Peers []Statement `json:"peers,omitempty"`
 
 	From       uint64  `json:"from,omitempty"`   // the fork server
-	Memory     int64   `json:"memory,omitempty"` // bytes: the limit, or with started what Process.Base gives
+	Memory     int64   `json:"memory,omitempty"` // bytes: the limit or, for started, Process.Base
 	Processors float64 `json:"processors,omitempty"`
 	Used       Usage   `json:"used,omitzero"`
 
@@ -49,7 +50,7 @@ type message struct {
 	Text   string      `json:"text,omitempty"`
 }
 
-// controlPair makes the two ends of a control socket, both closed on exec.
+// controlPair creates the two ends of a control socket, both close-on-exec.
 func controlPair() (node, supervisor *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -58,7 +59,7 @@ func controlPair() (node, supervisor *os.File, err error) {
 	return os.NewFile(uintptr(fds[0]), "supervisor-control"), os.NewFile(uintptr(fds[1]), "supervisor-control"), nil
 }
 
-// controlConn makes a connection of f, and closes f.
+// controlConn converts f to a connection and closes f.
 func controlConn(f *os.File) (*net.UnixConn, error) {
 	c, err := net.FileConn(f)
 	if err != nil {
@@ -73,7 +74,7 @@ func controlConn(f *os.File) (*net.UnixConn, error) {
 	return u, nil
 }
 
-// sendMessage writes one packet, giving up after the timeout: the other side may be stopped.
+// sendMessage writes one packet. It gives up after timeout, because the other side may be stopped.
 func sendMessage(c *net.UnixConn, m message, files []*os.File, timeout time.Duration) error {
 	b, err := json.Marshal(m)
 	if err != nil {
@@ -108,7 +109,8 @@ func sendMessage(c *net.UnixConn, m message, files []*os.File, timeout time.Dura
 	return nil
 }
 
-// sendNow writes one packet if that is possible without waiting. Most are sent in this way, because a deadline costs more than the packet.
+// sendNow writes one packet if it can do so without blocking. Most packets are sent this way,
+// because setting a deadline costs more than sending the packet.
 func sendNow(c *net.UnixConn, b, oob []byte) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -121,13 +123,13 @@ func sendNow(c *net.UnixConn, b, oob []byte) error {
 	return serr
 }
 
-// errTooLong means that a message was not sent because of its size. The supervisor is well.
+// errTooLong means that a message was too large to send. The supervisor is still healthy.
 var errTooLong = errors.New("a message to the supervisor is too long")
 
-// errNoMessage means that a packet could not be understood; its descriptors are closed.
-var errNoMessage = errors.New("not a control message")
+// errBadMessage means that a packet could not be parsed. Its descriptors have been closed.
+var errBadMessage = errors.New("not a control message")
 
-// parsePacket decodes a packet and takes its descriptors.
+// parsePacket decodes a packet and extracts its descriptors.
 func parsePacket(b, oob []byte) (message, []int, error) {
 	var fds []int
 	scms, err := unix.ParseSocketControlMessage(oob)
@@ -142,7 +144,7 @@ func parsePacket(b, oob []byte) (message, []int, error) {
 	var m message
 	if err := json.Unmarshal(b, &m); err != nil {
 		closeAll(fds)
-		return message{}, nil, fmt.Errorf("%w: %w", errNoMessage, err)
+		return message{}, nil, fmt.Errorf("%w: %w", errBadMessage, err)
 	}
 	return m, fds, nil
 }
@@ -153,7 +155,8 @@ func closeAll(fds []int) {
 	}
 }
 
-// Boottime gives CLOCK_BOOTTIME in nanoseconds. It goes on while the machine sleeps.
+// Boottime returns CLOCK_BOOTTIME in nanoseconds. That clock keeps running while the machine is
+// suspended.
 func Boottime() int64 {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

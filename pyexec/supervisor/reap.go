@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watch reaps a child when it ends. Go waits for the descriptor of the child together with all others. That costs less than a thread that is
-// blocked in waitid, because Go's scheduler looks after such threads again and again.
+// watch reaps a child when it exits. Go polls the child's pidfd together with all other
+// descriptors. That is cheaper than a thread blocked in waitid, because Go's scheduler checks on
+// such threads repeatedly.
 func (s *server) watch(pid int) {
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if err != nil { // a kernel before 5.10, or no descriptors are left
@@ -31,28 +32,29 @@ func (s *server) watch(pid int) {
 	}()
 }
 
-// hasEnded is true if the process is a zombie or was reaped.
+// hasEnded reports whether the process is a zombie or has been reaped.
 func hasEnded(pidfd int) bool {
 	var info childInfo
 	err := info.wait(unix.P_PIDFD, pidfd)
 	return err == unix.ECHILD || err == nil && info.pid() != 0
 }
 
-// reap takes all children that have ended, and kills what is left of their groups. The leader of a group stays a zombie until its group got
-// SIGKILL, so that its pid cannot be used again before.
+// reap reaps all children that have exited and kills what remains of their process groups. A group
+// leader stays a zombie until its group has been sent SIGKILL, so that its pid cannot be reused
+// before then.
 func (s *server) reap() {
 	for s.reapOne() {
 	}
 }
 
-// reapOrphans reaps orphans that end while their execution goes on. They are not watched.
+// reapOrphans reaps orphans that exit while their execution is still running. They are not watched.
 func (s *server) reapOrphans() {
 	for range time.Tick(time.Second) {
 		s.reap()
 	}
 }
 
-// reapOne reaps a child; false if none has ended.
+// reapOne reaps one child. It returns false if none has exited.
 func (s *server) reapOne() bool {
 	s.reaping.Lock()
 	var info childInfo
@@ -63,7 +65,7 @@ func (s *server) reapOne() bool {
 	pid := info.pid()
 	s.mu.Lock()
 	id, ours := s.procs[pid]
-	if ours && !s.grace.lasts(id) && !s.spare(id, &info) {
+	if ours && !s.grace.active(id) && !s.grantGrace(id, &info) {
 		unix.Kill(-pid, unix.SIGKILL)
 	}
 	var ws syscall.WaitStatus
@@ -78,7 +80,7 @@ func (s *server) reapOne() bool {
 	return true
 }
 
-// ended reports a process as soon as nothing that it has started is alive.
+// ended reports a process's exit to the node as soon as none of its descendants is alive.
 func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall.Rusage) {
 	status := &ExitStatus{Code: ws.ExitStatus()}
 	if m := s.meterOf(id); m != nil {
@@ -91,9 +93,9 @@ func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall
 	}
 	report := func() {
 		s.mu.Lock()
-		s.grace.over(id)
+		s.grace.remove(id)
 		delete(s.meters, id)
-		status.Gone = s.leases.over(id) || s.fencing.Load()
+		status.Gone = s.leases.remove(id) || s.fencing.Load()
 		s.mu.Unlock()
 		if !s.forkServerGone(id, *status) {
 			s.out.put(message{Op: "exited", ID: id, Status: status})
@@ -105,7 +107,7 @@ func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall
 	}
 	go func() {
 		defer report()
-		status.Left = s.letLeave(id, pgid)
+		status.Left = s.awaitLeftovers(id, pgid)
 		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 			s.reap() // orphans, which are not watched
 			if !s.remains(id, pgid) {
@@ -115,19 +117,21 @@ func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall
 	}()
 }
 
-// remains says whether something that a process has started is alive after it, and kills that if it has no grace.
+// remains reports whether any descendant of an exited process is still alive, and kills the
+// descendants unless they are in a grace period.
 func (s *server) remains(id uint64, pgid int) bool {
 	s.mu.Lock()
 	signal := unix.SIGKILL
-	if s.grace.lasts(id) {
+	if s.grace.active(id) {
 		signal = 0
 	}
 	s.mu.Unlock()
-	return unix.Kill(-pgid, signal) != unix.ESRCH || len(s.signalStrays(id, signal)) > 0 || !s.removeGroup(id)
+	return unix.Kill(-pgid, signal) != unix.ESRCH || len(s.signalStrays(id, signal)) > 0 || !s.removeCgroup(id)
 }
 
-// signalStrays sends a signal, 0 = none, to what an executor has started and left, in its group or elsewhere, and returns the pids. When the parent of
-// such a process ends, it becomes a child of the supervisor, which is its subreaper.
+// signalStrays sends a signal (0 means none) to an executor's leftover processes, in its process
+// group or elsewhere, and returns their pids. When the parent of such a process exits, the process
+// is reparented to the supervisor, which is its subreaper.
 func (s *server) signalStrays(id uint64, signal syscall.Signal) (found []int) {
 	mark := markOf(s.Boot, id)
 	children := s.children()
@@ -138,7 +142,7 @@ func (s *server) signalStrays(id uint64, signal syscall.Signal) (found []int) {
 			continue
 		}
 		switch has, err := readMark(pid); {
-		case err == unix.ESRCH: // reaped since the list was made, so its own children may be missing there
+		case err == unix.ESRCH: // reaped since the listing, which may lack its children
 			found = append(found, pid)
 		case err == nil && has == mark:
 			found = append(found, pid)
@@ -151,7 +155,7 @@ func (s *server) signalStrays(id uint64, signal syscall.Signal) (found []int) {
 // childInfo is a siginfo_t.
 type childInfo [128]byte
 
-// wait looks for a child that has ended and leaves it a zombie; it does not wait for one.
+// wait checks for an exited child without blocking, and leaves the child a zombie.
 func (i *childInfo) wait(kind, which int) error {
 	_, _, e := unix.Syscall6(unix.SYS_WAITID, uintptr(kind), uintptr(which), uintptr(unsafe.Pointer(i)),
 		unix.WEXITED|unix.WNOWAIT|unix.WNOHANG, 0, 0)
@@ -161,16 +165,17 @@ func (i *childInfo) wait(kind, which int) error {
 	return nil
 }
 
-// pid is 0 if none has ended. Before it are si_signo, si_errno and si_code.
+// pid returns si_pid, which is 0 if no child has exited. It follows si_signo, si_errno and si_code.
 func (i *childInfo) pid() int { return int(*(*int32)(unsafe.Pointer(&i[siginfoPid]))) }
 
-// killed says whether SIGKILL has ended the process. si_status comes two ints after si_pid.
+// killed reports whether the process was killed by SIGKILL. si_status comes two ints after si_pid.
 func (i *childInfo) killed() bool {
 	code, status := *(*int32)(unsafe.Pointer(&i[siginfoCode])), *(*int32)(unsafe.Pointer(&i[siginfoPid+8]))
 	return code == cldKilled && status == int32(unix.SIGKILL)
 }
 
-// siginfoCode is the offset of si_code, and cldKilled its value for a process that a signal has ended without a core dump.
+// siginfoCode is the offset of si_code, and cldKilled is its value for a process killed by a signal
+// without a core dump.
 const (
 	siginfoCode = 8
 	cldKilled   = 2
@@ -179,15 +184,16 @@ const (
 // siginfoPid is the offset of si_pid: three ints, then padding to the alignment of a pointer.
 const siginfoPid = (12 + unsafe.Sizeof(uintptr(0)) - 1) / unsafe.Sizeof(uintptr(0)) * unsafe.Sizeof(uintptr(0))
 
-// killEverything kills all groups, all orphans, and every other process with a mark of this supervisor, until nothing is left. It returns false
-// if something is still alive after the limit.
-func (s *server) killEverything(limit time.Duration) bool {
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(time.Millisecond) {
+// killEverything kills all process groups, all orphans, and every other process with this
+// supervisor's mark, until none is left. It returns false if any is still alive after the timeout.
+func (s *server) killEverything(timeout time.Duration) bool {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		s.killGroups()
 		children := ownChildren()
 		s.mu.Lock()
 		for _, pid := range children {
-			// Processes are reaped with mu held only, so these are still our children, dead or alive.
+			// Processes are only reaped with mu held, so these are still our children, dead or
+			// alive.
 			unix.Kill(pid, unix.SIGKILL)
 		}
 		left := len(s.procs) + len(children)
@@ -206,7 +212,7 @@ func (s *server) killEverything(limit time.Duration) bool {
 	return false
 }
 
-// endStrays ends what an executor has started and left elsewhere, while the executor lives on.
+// endStrays kills an executor's stray descendants and leaves the executor running.
 func (s *server) endStrays(id uint64) {
 	if len(s.signalStrays(id, unix.SIGKILL)) == 0 {
 		s.out.put(message{Op: "done", ID: id})

@@ -14,43 +14,44 @@ import (
 )
 
 const (
-	// extraNice is by how much executions are nicer than the node.
+	// extraNice is added to the node's nice value for executions.
 	extraNice = 5
-	// extraOOMScore is by how much likelier they are to be ended when memory is short.
+	// extraOOMScore is added to the node's oom_score_adj for executions, so that they are more
+	// likely to be OOM-killed.
 	extraOOMScore = 500
 )
 
-// server is the supervisor itself: the parent of all executors. While mu is held, no other goroutine starts or reaps processes, so a pid in
-// procs is always that of a child.
+// server is the supervisor itself: the parent of all executors. While mu is held, no other
+// goroutine starts or reaps processes, so a pid in procs is always that of a child.
 type server struct {
 	Settings
 	conn *net.UnixConn
 	nice int // of executors
 	oom  int // their oom_score_adj
 
-	ruleset int // keeps executors of another user apart, see confine.NewRuleset; -1 = none
+	ruleset int // isolates executors of another user (confine.NewRuleset); -1 if none
 	memory  *oomWatch
 
-	childList int // the file that lists the children of the main thread, -1 = there is none
+	childList int // file listing the main thread's children; -1 if none
 
 	mu          sync.Mutex
-	procs       map[int]uint64         // from the pid of the leader of a group to the id of the Process
+	procs       map[int]uint64         // maps a group leader's pid to its Process ID
 	forkServers map[uint64]*forkServer // not yet reaped
-	meters      map[uint64]*meter      // of executors whose end was not reported
-	grace       graces
+	meters      map[uint64]*meter      // for executors whose exit has not been reported
+	grace       gracePeriods
 	leases      leases
 
-	fencing atomic.Bool // from now on, every process ends because the supervisor ends it
+	fencing atomic.Bool // once set, every exit is caused by the supervisor
 
 	starts chan<- func() // for the thread that starts processes
 
-	reaping sync.Mutex // one at a time; taken before mu
+	reaping sync.Mutex // serializes reaping; acquired before mu
 	out     *outbox    // for the node
 
-	// These belong to the goroutine of serve.
-	until int64       // when leases end that were not extended, in nanoseconds of Boottime; 0 = never
-	peers []Statement // that may hear the statement
-	rings time.Time   // the deadline that conn has, zero = none
+	// These fields are owned by the serve goroutine.
+	until        int64       // expiry of unextended leases, in Boottime nanoseconds; 0 = never
+	peers        []Statement // possible recipients of the statement
+	readDeadline time.Time   // conn's current deadline; zero if none
 }
 
 func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*server, error) {
@@ -62,17 +63,17 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 		procs:       map[int]uint64{},
 		forkServers: map[uint64]*forkServer{},
 		meters:      map[uint64]*meter{},
-		grace:       newGraces(),
+		grace:       newGracePeriods(),
 		leases:      leases{},
 		starts:      starts,
 		out:         newOutbox(conn),
 	}
 	var err error
 	if s.childList, err = unix.Open(fmt.Sprintf("/proc/self/task/%d/children", os.Getpid()), unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
-		s.childList = -1 // a kernel without it
+		s.childList = -1 // the kernel lacks this file
 	}
 	if raw, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil {
-		s.nice = 20 - raw + extraNice // the system call answers 20 - nice
+		s.nice = 20 - raw + extraNice // the system call returns 20 - nice
 	}
 	s.oom = min(readInt("/proc/self/oom_score_adj")+extraOOMScore, 1000)
 	if s.User != nil {
@@ -83,15 +84,16 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 	return s, nil
 }
 
-// serve handles the node's messages until it quits (true) or dies (false), and ends executions whose leases run out. The end of a lease counts
-// only if no message is waiting, because the message may extend the lease.
-func (s *server) serve() (quiet bool) {
+// serve handles the node's messages until the node quits (true) or dies (false), and kills
+// executions whose leases expire. A lease expires only when no message is pending, because that
+// message might extend it.
+func (s *server) serve() (quit bool) {
 	buf, oob := make([]byte, maxPacket), make([]byte, unix.CmsgSpace(4*maxFiles))
-	late := false // the end had come when the socket was last seen empty
+	late := false // the expiry had passed when the socket was last seen empty
 	for {
-		m, fds, err := s.receive(buf, oob, s.nextLook())
+		m, fds, err := s.receive(buf, oob, s.nextLeaseCheck())
 		switch {
-		case errors.Is(err, errNoMessage):
+		case errors.Is(err, errBadMessage):
 			continue
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			now := Boottime()
@@ -112,15 +114,15 @@ func (s *server) serve() (quiet bool) {
 	}
 }
 
-// receive takes the next packet, and waits for it until the deadline at most. It sets no timer if an earlier one is set, because setting one
-// costs more than most messages.
+// receive returns the next packet, waiting no longer than deadline. It keeps an earlier deadline
+// that is already set, because setting one costs more than handling most messages.
 func (s *server) receive(buf, oob []byte, deadline time.Time) (message, []int, error) {
 	raw, err := s.conn.SyscallConn()
 	if err != nil {
 		return message{}, nil, err
 	}
-	if !deadline.IsZero() && (s.rings.IsZero() || deadline.Before(s.rings)) {
-		s.rings = deadline
+	if !deadline.IsZero() && (s.readDeadline.IsZero() || deadline.Before(s.readDeadline)) {
+		s.readDeadline = deadline
 		s.conn.SetReadDeadline(deadline)
 	}
 	n, on := 0, 0
@@ -133,8 +135,8 @@ func (s *server) receive(buf, oob []byte, deadline time.Time) (message, []int, e
 		return rerr != unix.EAGAIN && rerr != unix.EINTR
 	})
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		// A packet may be waiting all the same.
-		s.rings = time.Time{}
+		// A packet may be pending anyway.
+		s.readDeadline = time.Time{}
 		s.conn.SetReadDeadline(time.Time{})
 		if err = raw.Control(take); err == nil && (rerr == unix.EAGAIN || rerr == unix.EINTR) {
 			err = os.ErrDeadlineExceeded
@@ -192,16 +194,17 @@ func (s *server) onThread(start func()) {
 	<-done
 }
 
-// kill sends SIGKILL to the group of a process.
+// kill sends SIGKILL to a process's group.
 func (s *server) kill(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.killGroupOf(id)
 }
 
-// killGroupOf is called with mu held. What the process has left elsewhere ends after it (see remains).
+// killGroupOf sends SIGKILL to a process's group. The caller must hold mu. Descendants outside the
+// group are killed after the process exits (see remains).
 func (s *server) killGroupOf(id uint64) {
-	s.grace.over(id)
+	s.grace.remove(id)
 	for pid, owner := range s.procs {
 		if owner == id {
 			unix.Kill(-pid, unix.SIGKILL)
@@ -213,7 +216,7 @@ func (s *server) killGroupOf(id uint64) {
 func (s *server) killGroups() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.grace.allOver()
+	s.grace.removeAll()
 	for pid := range s.procs {
 		unix.Kill(-pid, unix.SIGKILL)
 	}

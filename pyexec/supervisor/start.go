@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spawn starts an executor. The thread that starts processes calls it.
+// spawn starts an executor. It runs on the thread that starts processes.
 func (s *server) spawn(m message, fds []int) {
 	files := make([]uintptr, len(fds))
 	for i, fd := range fds {
@@ -28,17 +28,18 @@ func (s *server) spawn(m message, fds []int) {
 		s.out.put(message{Op: "failed", ID: m.ID, Text: fmt.Sprintf("cannot start %s: %v", m.Argv[0], err)})
 		return
 	}
-	s.afterStart(pid) // before the node hears of the executor and gives it work
+	s.afterStart(pid) // before the node is notified and sends it work
 	s.out.put(message{Op: "started", ID: m.ID, Pid: pid, Memory: base})
 }
 
-// exec starts a process in a group of its own. The thread that starts processes calls it, with mu held.
+// exec starts a process in its own process group. It runs on the thread that starts processes, with
+// mu held.
 func (s *server) exec(id uint64, argv, env []string, dir string, files []uintptr, limits confine.Limits) (int, error) {
 	attr := &syscall.ProcAttr{
 		Dir: dir, Env: mergeEnv(os.Environ(), env), Files: files,
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	}
-	if own, err := setMark(0, markOf(s.Boot, id)); err == nil { // inherited, so the process is never without
+	if own, err := setMark(0, markOf(s.Boot, id)); err == nil { // inherited, so the child is never unmarked
 		defer setMark(0, own)
 	}
 	program := argv[0]
@@ -57,18 +58,19 @@ func (s *server) exec(id uint64, argv, env []string, dir string, files []uintptr
 
 func (s *server) afterStart(pid int) {
 	unix.Setpriority(unix.PRIO_PROCESS, pid, s.nice)
-	os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(s.oom)), 0) // higher is always allowed
+	os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(s.oom)), 0) // raising it is always allowed
 	s.watch(pid)
 }
 
-// readInt reads a file with one number; 0 if there is none.
+// readInt returns the number in a file, or 0 if there is none.
 func readInt(file string) int {
 	b, _ := os.ReadFile(file)
 	n, _ := strconv.Atoi(strings.TrimSpace(string(b)))
 	return n
 }
 
-// mergeEnv replaces and adds variables, and leaves out those that are for the supervisor only.
+// mergeEnv adds the variables in more to base, replacing duplicates, and drops those that are only
+// for the supervisor.
 func mergeEnv(base, more []string) []string {
 	names := map[string]bool{bootEnv: true, settingsEnv: true}
 	for _, v := range more {

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// Statement says how to tell a peer of the node, after the node's death, that nothing of it is alive: the supervisor dials, writes Data, and is
-// done when a line of the reply begins with Want (empty = any line). It does not know what the bytes mean.
+// Statement describes how to notify a peer, after the node's death, that none of the node's
+// processes is alive. The supervisor dials, writes Data, and is done when a line of the reply
+// begins with Want (any line if Want is empty). The bytes are opaque to the supervisor.
 type Statement struct {
 	Network string `json:"network"` // tcp | unix
 	Address string `json:"address"`
@@ -17,14 +18,14 @@ type Statement struct {
 	Want    string `json:"want,omitempty"`
 }
 
-// makeStatement goes through the peers until one has answered as wanted, or the time is over.
-func makeStatement(peers []Statement, limit time.Duration) bool {
+// makeStatement tries the peers in turn until one sends the expected reply or the timeout expires.
+func makeStatement(peers []Statement, timeout time.Duration) bool {
 	if len(peers) == 0 {
 		return false
 	}
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		for _, p := range peers {
-			if tell(p) {
+			if sendStatement(p) {
 				return true
 			}
 		}
@@ -32,7 +33,7 @@ func makeStatement(peers []Statement, limit time.Duration) bool {
 	return false
 }
 
-func tell(p Statement) bool {
+func sendStatement(p Statement) bool {
 	c, err := net.DialTimeout(p.Network, p.Address, 500*time.Millisecond)
 	if err != nil {
 		return false

@@ -14,11 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BootEnv is in the environment of every executor and of what it starts. It names the start of the node.
+// BootEnv is set in the environment of every executor and its descendants. It identifies one start
+// of the node.
 const BootEnv = "COFLUX_BOOT"
 
-// Sweep kills what earlier starts of a node left behind: processes whose COFLUX_BOOT begins with prefix and is not keep. It returns how many it
-// has killed, and an error if some are still alive after 5 s. Call it after locking the data directory.
+// Sweep kills the processes left by earlier starts of a node: those whose COFLUX_BOOT begins with
+// prefix and is not keep. It returns the number killed, and an error if some are still alive after
+// 5 s. Call it after locking the data directory.
 func Sweep(prefix, keep string) (int, error) {
 	old := func(pid int) bool {
 		return marked(pid, func(boot string) bool { return boot != keep && strings.HasPrefix(boot, prefix) })
@@ -56,7 +58,8 @@ func sweepOnce(match func(pid int) bool) (int, error) {
 		if err != nil || pid == os.Getpid() || !match(pid) {
 			continue
 		}
-		// From now on the pid stays that of this process, which may be another one than before.
+		// The pidfd pins the process, which may differ from the one matched above if the pid was
+		// reused.
 		fd, err := unix.PidfdOpen(pid, 0)
 		if err != nil {
 			continue
@@ -70,7 +73,7 @@ func sweepOnce(match func(pid int) bool) (int, error) {
 	return found, nil
 }
 
-// marked says whether BootEnv in the environment of the process matches.
+// marked reports whether BootEnv in the process's environment satisfies match.
 func marked(pid int, match func(boot string) bool) bool {
 	dir := fmt.Sprintf("/proc/%d", pid)
 	var environ []byte

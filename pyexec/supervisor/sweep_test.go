@@ -36,7 +36,8 @@ func TestSweep(t *testing.T) {
 	}
 }
 
-// Processes that a killed node and its supervisor have left are found even if they run as another user.
+// Processes that a killed node and its supervisor have left are found even if they run as another
+// user.
 func TestSweepOtherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run something as another user")
@@ -68,7 +69,7 @@ func TestSweepOtherUser(t *testing.T) {
 	}
 }
 
-// alive says whether a process runs; a zombie does not.
+// alive reports whether a process runs; a zombie does not.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(stat), ") Z ")

@@ -1,4 +1,4 @@
-// Package cron says when a schedule is due: cron expressions, intervals and time zones.
+// Package cron computes the due times of schedules from cron expressions, intervals and time zones.
 package cron
 
 import (
@@ -10,27 +10,29 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// Limits of intervals, milliseconds.
+// Bounds of an interval, in milliseconds.
 const (
 	MinEvery = 1000
 	MaxEvery = 366 * 24 * 60 * 60 * 1000
 )
 
-// Timetable gives the due times of one schedule. It is not safe for concurrent use.
+// Timetable computes the due times of one schedule. It is not safe for concurrent use.
 type Timetable struct {
 	loc   *time.Location
-	every int64 // milliseconds; 0 = the expression decides
+	every int64 // milliseconds; 0 if the expression applies
 	*expression
-	// fixed says that neither the minute nor the hour begins with `*`: such times are local times, and each comes once, even if the
-	// clock shows it twice or never.
+	// fixed reports that neither the minute nor the hour begins with `*`. Such times are local
+	// times, and each is due once, even if it occurs twice or is skipped by a clock change.
 	fixed bool
-	// calendar is nil if the schedule has none. freeDay says what becomes of due times on its free days.
+	// calendar is nil if the schedule has none. freeDay is the policy for due times on its
+	// non-working days.
 	calendar Calendar
 	freeDay  string
 }
 
-// Parse reads either a cron expression, a phrase such as "last working day at 18:00", or an interval in milliseconds, which counts from 1970-01-01 00:00 UTC. The zone is a name of the
-// time zone database, "" = UTC. The error is a sentence that names what is wrong.
+// Parse parses a cron expression, a phrase such as "last working day at 18:00", or an interval in
+// milliseconds, which counts from 1970-01-01 00:00 UTC. zone is a name in the time zone database,
+// or "" for UTC. The error is a sentence that names the problem.
 func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	if strings.EqualFold(zone, "local") {
 		return nil, errors.New("the time zone has to be the same on all machines, so name it, as in Europe/Berlin")
@@ -65,7 +67,7 @@ func Parse(expression string, every int64, zone string) (*Timetable, error) {
 }
 
 func (t *Timetable) parse(text string) error {
-	parts, err := split(Settle(text, text))
+	parts, err := split(ResolveRandom(text, text))
 	if err != nil {
 		return err
 	}
@@ -79,7 +81,8 @@ func (t *Timetable) parse(text string) error {
 	return nil
 }
 
-// Next is the first due time after another one, both in milliseconds; 0 when there is none.
+// Next returns the first due time after the given time, or 0 if there is none. Both are in
+// milliseconds.
 func (t *Timetable) Next(after int64) int64 {
 	if t.every > 0 {
 		return t.nextInterval(after)
@@ -91,7 +94,7 @@ func (t *Timetable) Next(after int64) int64 {
 	return next.UnixMilli()
 }
 
-// next looks at each part between two changes of the clock by itself.
+// next searches each period between two zone transitions separately.
 func (t *Timetable) next(after time.Time) time.Time {
 	horizon := after.AddDate(calendarYears, 0, 0)
 	if t.calendar != nil || t.phrase != nil {
@@ -100,7 +103,7 @@ func (t *Timetable) next(after time.Time) time.Time {
 	for part := after.In(t.loc); part.Before(horizon); {
 		start, end := part.ZoneBounds()
 		_, offset := part.Zone()
-		if t.fixed && !start.IsZero() { // not in the second copy of a repeated hour
+		if t.fixed && !start.IsZero() { // skip the second occurrence of a repeated hour
 			_, was := start.Add(-time.Second).Zone()
 			if over := start.Add(time.Duration(was-offset) * time.Second); was > offset && after.Before(over) {
 				after = over.Add(-time.Second)
@@ -119,15 +122,15 @@ func (t *Timetable) next(after time.Time) time.Time {
 		case found && at.Before(end):
 			return at
 		case found && t.fixed:
-			return part // the clock skips this time: the end of the gap stands in for it
+			return part // the clock skips this time; use the end of the gap
 		}
 		after = end.Add(-time.Second)
 	}
 	return time.Time{}
 }
 
-// Local is the local time of a due time, by which it is known even if the rules of the time zone change; "" where the instant itself
-// says it. Later ones compare greater.
+// Local returns the local time of a due time, which identifies it even if the time zone rules
+// change, or "" if the instant itself identifies it. Later times compare greater.
 func (t *Timetable) Local(at int64) string {
 	if !t.fixed {
 		return ""
@@ -135,10 +138,10 @@ func (t *Timetable) Local(at int64) string {
 	return time.UnixMilli(at).In(t.loc).Format("2006-01-02T15:04")
 }
 
-// Text is a time as the clocks of the time zone show it.
+// Text formats a time in the timetable's time zone.
 func (t *Timetable) Text(at int64) string { return time.UnixMilli(at).In(t.loc).Format(time.RFC3339) }
 
-// Following is the first due time after another one that is not the one known as local, nor an earlier one.
+// Following returns the first due time after the given time whose local time is later than local.
 func (t *Timetable) Following(after int64, local string) int64 {
 	for {
 		at := t.Next(after)
@@ -149,7 +152,7 @@ func (t *Timetable) Following(after int64, local string) int64 {
 	}
 }
 
-// Latest is the last due time until a moment; from is one, at or before that moment.
+// Latest returns the last due time at or before until. from must be a due time at or before until.
 func (t *Timetable) Latest(from, until int64) int64 {
 	for window := int64(60_000); ; window *= 4 {
 		at := from

@@ -40,12 +40,14 @@ func TestNext(t *testing.T) {
 		// Either of the two days, but both if one begins with `*`.
 		{"0 0 13 * fri", "", "2026-01-10T00:00Z", "2026-01-13T00:00Z 2026-01-16T00:00Z"},
 		{"0 0 */2 * fri", "", "2026-01-01T00:00Z", "2026-01-09T00:00Z 2026-01-23T00:00Z"},
-		// A local time that does not exist comes at the next one that does, and one that comes twice counts once.
+		// A local time that does not exist comes at the next one that does, and one that comes
+		// twice counts once.
 		{"30 2 * * *", "Europe/Berlin", "2026-03-28T12:00Z", "2026-03-29T01:00Z 2026-03-30T00:30Z"},
 		{"30 2 * * *", "Europe/Berlin", "2026-10-24T12:00Z", "2026-10-25T00:30Z 2026-10-26T01:30Z"},
 		{"0 * * * *", "Europe/Berlin", "2026-10-24T23:30Z", "2026-10-25T00:00Z 2026-10-25T01:00Z 2026-10-25T02:00Z"},
 		{"0 * * * *", "Europe/Berlin", "2026-03-28T23:30Z", "2026-03-29T00:00Z 2026-03-29T01:00Z"},
-		// On the last day of leap years, Go's time package says that the present offset has ended before.
+		// On the last day of leap years, Go's time package says that the present offset has ended
+		// before.
 		{"0 6,18 * * *", "Europe/Berlin", "2040-12-30T18:00Z", "2040-12-31T05:00Z 2040-12-31T17:00Z 2041-01-01T05:00Z"},
 		{"0 0 29 2 */7", "Europe/Berlin", "2026-01-01T00:00Z", "2032-02-28T23:00Z 2060-02-28T23:00Z"},
 		{"30 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00Z", "2026-10-03T15:30Z 2026-10-04T15:30Z"},
@@ -117,7 +119,8 @@ func TestEvery(t *testing.T) {
 	}
 }
 
-// New rules of a time zone move tonight's time to a later instant: it is the same one, and does not come again.
+// New rules of a time zone move tonight's time to a later instant: it is the same one, and does not
+// come again.
 func TestFollowing(t *testing.T) {
 	t.Parallel()
 	old, changed := parse(t, "30 2 * * *", "Europe/Berlin"), parse(t, "30 2 * * *", "Europe/London")
@@ -145,7 +148,8 @@ func TestLatest(t *testing.T) {
 	}
 }
 
-// The due times of 20 years are those of another implementation, Python's cronsim. With COFLUX_SLOW=1 in all time zones.
+// The due times of 20 years are those of another implementation, Python's cronsim. With
+// COFLUX_SLOW=1 in all time zones.
 func TestAgreesWithCronsim(t *testing.T) {
 	t.Parallel()
 	data, err := os.ReadFile("testdata/cronsim.golden")
@@ -177,8 +181,8 @@ func TestSettle(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	for _, seed := range []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"} {
-		got := Settle("5~6 0 * nov~ mon", seed)
-		if got != Settle("5~6 0 * nov~ mon", seed) {
+		got := ResolveRandom("5~6 0 * nov~ mon", seed)
+		if got != ResolveRandom("5~6 0 * nov~ mon", seed) {
 			t.Errorf("seed %s gives different times", seed)
 		}
 		seen[got] = true

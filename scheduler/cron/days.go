@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// month is one of the calendar.
+// month is a calendar month.
 type month struct {
 	last    int    // its last day
-	begins  int    // the day of the week of its first day, 0 = Sunday
-	working uint64 // its working days, if they are needed
+	begins  int    // weekday of its first day; 0 is Sunday
+	working uint64 // its working days, if needed
 }
 
 func (m month) weekday(day int) int { return (m.begins + day - 1) % 7 }
 
-// workingDay is the set of the one working day that is nearest to a day in the same month, the earlier one of two.
+// workingDay returns a set containing only the working day nearest to day in the same month. Ties
+// go to the earlier day.
 func (m month) workingDay(day int) uint64 {
 	for away := range m.last {
 		for _, d := range [...]int{max(day-away, 0), day + away} {
@@ -30,7 +31,7 @@ func (m month) workingDay(day int) uint64 {
 // monthDays are the days of the month that an expression allows.
 type monthDays struct {
 	days              uint64
-	nearest           uint64 // `15w`: instead of the 15th, the working day that is nearest to it
+	nearest           uint64 // `15w`: the working day nearest to the 15th
 	last, lastWorking bool   // `l`, `lw`
 }
 
@@ -70,11 +71,11 @@ func (d *monthDays) in(m month) uint64 {
 	return set
 }
 
-// weekDays are the days of the week that an expression allows, 0 = Sunday.
+// weekDays are the days of the week that an expression allows. 0 is Sunday.
 type weekDays struct {
 	days uint64
-	nth  [5]uint64 // `mon#2`: nth[1] has the days that count the second time they come in a month
-	last uint64    // `5l`: the last time
+	nth  [5]uint64 // `mon#2`: nth[1] holds the second occurrences in a month
+	last uint64    // `5l`: the last occurrence
 }
 
 func (d *weekDays) add(f *field, entry string) error {

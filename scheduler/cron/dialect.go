@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Other schedulers write these.
+// Syntax used by other schedulers.
 var (
 	interval   = regexp.MustCompile(`^(?:@?every |rate\()(\d+) ?(s|m|h|d)[a-z]*\)?$`)
 	clockTime  = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
@@ -18,7 +18,8 @@ var (
 	wholeYears = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
 )
 
-// advice says how an expression of another scheduler is written here, "" if it is not known.
+// advice suggests how to write an expression from another scheduler in this syntax. It returns ""
+// if the expression is not recognised.
 func advice(text string) string {
 	text = strings.Join(strings.Fields(strings.ToLower(text)), " ")
 	if found := interval.FindStringSubmatch(text); found != nil {
@@ -27,17 +28,17 @@ func advice(text string) string {
 	if text == "@reboot" {
 		return "a mesh has no start of its own, so let a service of that machine submit the workflow"
 	}
-	if found := named.FindStringSubmatch(text); found != nil && readable(found[2]) {
+	if found := named.FindStringSubmatch(text); found != nil && isValid(found[2]) {
 		return fmt.Sprintf("write %q, and give the time zone by itself", found[2])
 	}
-	if better := translated(text); better != text && readable(better) {
+	if better := translate(text); better != text && isValid(better) {
 		return fmt.Sprintf("write %q", better)
 	}
 	return ""
 }
 
-// translated is an expression as it would be written here, as far as that is known.
-func translated(text string) string {
+// translate converts an expression to this package's syntax, as far as possible.
+func translate(text string) string {
 	if shortcuts["@"+text] != "" {
 		return "@" + text
 	}
@@ -61,11 +62,11 @@ func translated(text string) string {
 	parts := strings.Fields(text)
 	if n := len(parts); n > len(fields) {
 		switch last := parts[n-1]; {
-		case n == len(fields)+2 && readable(strings.Join(parts[1:n-1], " ")): // seconds first, years last
+		case n == len(fields)+2 && isValid(strings.Join(parts[1:n-1], " ")): // seconds first, years last
 			parts = parts[1 : n-1]
 		case n == len(fields)+1 && wholeYears.MatchString(last) && (last != "*" || strings.Contains(text, "?") && parts[n-2] == "?"):
 			parts = parts[:n-1]
-		case n == len(fields)+1 && readable(strings.Join(parts[1:], " ")):
+		case n == len(fields)+1 && isValid(strings.Join(parts[1:], " ")):
 			parts = parts[1:]
 		default: // the command of a crontab
 			parts = parts[:len(fields)]
@@ -74,9 +75,9 @@ func translated(text string) string {
 	return strings.Join(parts, " ")
 }
 
-// readable tells whether an expression can be used here.
-func readable(text string) bool {
-	parts, err := split(Settle(text, text))
+// isValid reports whether text is a valid expression.
+func isValid(text string) bool {
+	parts, err := split(ResolveRandom(text, text))
 	if err == nil {
 		_, err = parseFields(parts)
 	}

@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// expression is what a cron expression allows. In its sets, bit n stands for the number n.
+// expression is a parsed cron expression. In its bit sets, bit n represents the number n.
 type expression struct {
 	minutes, hours, months uint64
 	monthDays              monthDays
 	weekDays               weekDays
-	both                   bool // a day has to be in both of its fields, not only in one
+	both                   bool // a day must match both day fields, not just one
 	// phrase replaces the months and days, if the schedule is written in words.
 	phrase *phrase
 }
 
-// shortcuts are the names for whole expressions.
+// shortcuts maps the predefined names to their expressions.
 var shortcuts = map[string]string{
 	"@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0", "@daily": "0 0 * * *",
 	"@midnight": "0 0 * * *", "@hourly": "0 * * * *",
 }
 
-// split gives the fields of an expression in lower case, so that `*` stands for everything that has the same meaning.
+// split returns the fields of an expression in lower case, with synonyms of `*` normalized to `*`.
 func split(text string) ([]string, error) {
 	text = strings.ToLower(strings.TrimSpace(text))
 	if strings.HasPrefix(text, "@") {
@@ -45,9 +45,10 @@ func split(text string) ([]string, error) {
 	return parts, nil
 }
 
-// parseFields reads the fields of an expression.
+// parseFields parses the fields of an expression.
 func parseFields(parts []string) (*expression, error) {
-	// Like cron, it wants one of the two days if both are restricted, but both if one of them begins with `*`.
+	// As in cron, a day must match either day field if both are restricted, and both fields if one
+	// begins with `*`.
 	e := &expression{both: parts[2][0] == '*' || parts[4][0] == '*'}
 	for i, read := range []func(f *field, entry string) error{
 		func(f *field, entry string) error { return f.add(&e.minutes, entry) },
@@ -68,10 +69,11 @@ func parseFields(parts []string) (*expression, error) {
 	return e, nil
 }
 
-// calendarYears is the time after which the calendar repeats itself, with its days of the week.
+// calendarYears is the period after which the calendar repeats, including its days of the week.
 const calendarYears = 400
 
-// next is the first time after another one that the expression allows, if it comes before end. Both are times of a zone whose clock never changes.
+// next returns the first time between after and end, both exclusive, that the expression allows.
+// Both times must be in a zone with a fixed offset.
 func (e *expression) next(after, end time.Time, daysOf func(first time.Time) uint64) (at time.Time, found bool) {
 	day, minute := after.Day(), after.Hour()*60+after.Minute()+1
 	first := time.Date(after.Year(), after.Month(), 1, 0, 0, 0, 0, after.Location())
@@ -90,7 +92,7 @@ func (e *expression) next(after, end time.Time, daysOf func(first time.Time) uin
 	return time.Time{}, false
 }
 
-// minuteOfDay is the first minute of a day that the expression allows, from one on.
+// minuteOfDay returns the first minute of the day, at or after from, that the expression allows.
 func (e *expression) minuteOfDay(from int) (minute int, ok bool) {
 	hour := from / 60
 	if minutes := e.minutes >> (from % 60) << (from % 60); e.hours>>hour&1 == 1 && minutes != 0 {
@@ -102,7 +104,8 @@ func (e *expression) minuteOfDay(from int) (minute int, ok bool) {
 	return 0, false
 }
 
-// allowed are the days of a month that the fields allow. The calendar says what `15w` and `lw` mean.
+// allowed returns the days of a month that the fields allow. The calendar defines the working days
+// for `15w` and `lw`.
 func (e *expression) allowed(first time.Time, calendar Calendar) uint64 {
 	if e.months>>first.Month()&1 == 0 {
 		return 0

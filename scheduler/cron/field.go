@@ -10,9 +10,9 @@ import (
 type field struct {
 	name     string
 	min, max int
-	last     int      // the greatest number that has a meaning of its own: 7 is Sunday, as 0 is
-	names    []string // of min and the numbers after it; their first three letters are enough
-	valid    string   // for sentences
+	last     int      // the greatest distinct value: 7 is Sunday, as 0 is
+	names    []string // names of the values from min on; three letters suffice
+	valid    string   // for error messages
 }
 
 var fields = [5]field{
@@ -25,7 +25,7 @@ var fields = [5]field{
 		"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"}},
 }
 
-// value reads a number or name.
+// value parses a number or name.
 func (f *field) value(text string) (n int, ok bool) {
 	for i, name := range f.names {
 		if text == name || text == name[:3] {
@@ -36,7 +36,7 @@ func (f *field) value(text string) (n int, ok bool) {
 	return n, ok && f.min <= n && n <= f.max
 }
 
-// number reads digits. All numbers that are too large for any field are the same one.
+// number parses digits. Numbers that are too large for any field are clamped to one value.
 func number(text string) (n int, ok bool) {
 	for _, c := range []byte(text) {
 		if c < '0' || c > '9' {
@@ -47,7 +47,8 @@ func number(text string) (n int, ok bool) {
 	return n, text != ""
 }
 
-// add reads an entry of the field's list: `*`, a number or a range, and perhaps a step.
+// add parses an entry of the field's list into set: `*`, a number or a range, with an optional
+// step.
 func (f *field) add(set *uint64, entry string) error {
 	from, to, step, ok := f.span(entry)
 	switch {
@@ -66,7 +67,7 @@ func (f *field) add(set *uint64, entry string) error {
 	return nil
 }
 
-// span reads the first and the last number that an entry allows, and the step between its numbers.
+// span parses the first and last number that an entry allows, and its step.
 func (f *field) span(entry string) (from, to, step int, ok bool) {
 	text, every, stepped := strings.Cut(entry, "/")
 	step, ok = 1, true
@@ -94,7 +95,8 @@ func (f *field) span(entry string) (from, to, step int, ok bool) {
 	return from, to, step, ok
 }
 
-// wrapped writes a range that goes on at the begin of the field as cron understands it: nov-feb is 11,12,1,2.
+// wrapped rewrites a range that wraps around the end of the field in valid cron syntax: nov-feb
+// becomes 11,12,1,2.
 func (f *field) wrapped(from, to, step int) string {
 	count := f.last - f.min + 1
 	if step == 1 && to+count-from > 6 {
@@ -107,7 +109,7 @@ func (f *field) wrapped(from, to, step int) string {
 	return strings.Join(numbers, ",")
 }
 
-// unknown says what may stand in the field.
+// unknown returns an error that lists the field's valid values.
 func (f *field) unknown(entry string) error {
 	return fmt.Errorf("%q is not made of %s", entry, f.valid)
 }

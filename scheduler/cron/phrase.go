@@ -13,11 +13,13 @@ import (
 
 // phrase is a day that is counted in working days, such as "first working day after the 15th".
 type phrase struct {
-	// nth is which working day is meant, 0 for each. step is 1 if they are counted forwards, and -1 if backwards.
+	// nth is the ordinal of the working day, or 0 forevery one. step is 1 when counting forwards
+	// and -1 when counting backwards.
 	nth, step int
-	// months is the length of the period in which they are counted, 0 for a week.
+	// months is the length of the period in which days are counted, or 0 for a week.
 	months int
-	// from is the day of the month next to which counting begins, 0 for the edge of the period. With including, that day counts as well.
+	// from is the day of the month next to which counting begins, or 0 for the edge of the period.
+	// If including is set, that day counts too.
 	from      int
 	including bool
 }
@@ -33,7 +35,7 @@ var (
 	errPhrase = errors.New(`is not understood: write it like "last working day at 18:00", "3rd working day of the quarter at 6:00" or "first working day after the 15th at 9:30"`)
 )
 
-// parsePhrase reads a text in lower case that speaks of working days. Without a time of the day, it means midnight.
+// parsePhrase parses a lower-case phrase about working days. The time of day defaults to midnight.
 func parsePhrase(text string) (*expression, error) {
 	text = workingDay.ReplaceAllString(strings.Join(strings.Fields(text), " "), "working day")
 	e, found := &expression{minutes: 1, hours: 1}, phrased.FindStringSubmatch(text)
@@ -70,7 +72,8 @@ func parsePhrase(text string) (*expression, error) {
 	return e, nil
 }
 
-// days are those of a month that the phrase means. They may be counted from a day of another month.
+// days returns the days of a month that match the phrase. They may be counted from a day in another
+// month.
 func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
 	next := first.AddDate(0, 1, 0)
 	add := func(day time.Time, found bool) {
@@ -103,7 +106,7 @@ func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
 	return set
 }
 
-// within finds the day in a period, which ends before end.
+// within finds the matching day in the period [start, end).
 func (p *phrase) within(start, end time.Time, calendar Calendar) (day time.Time, found bool) {
 	length := int(end.Sub(start) / (24 * time.Hour))
 	if p.step < 0 {
@@ -112,7 +115,7 @@ func (p *phrase) within(start, end time.Time, calendar Calendar) (day time.Time,
 	return p.count(start, length, calendar)
 }
 
-// count finds the day among a number of days from one on.
+// count finds the matching day among the given number of days, starting at day.
 func (p *phrase) count(day time.Time, among int, calendar Calendar) (_ time.Time, found bool) {
 	for left := p.nth; among > 0; day, among = day.AddDate(0, 0, p.step), among-1 {
 		if calendar(day) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Settle replaces each `a~b` of an expression, any number from a to b, by one of these numbers. It is the same one for the same seed. What it
-// cannot read stays as it is.
-func Settle(expression, seed string) string {
+// ResolveRandom replaces each `a~b` in an expression with a number from a to b, chosen
+// deterministically from seed. Entries that it cannot parse are left unchanged.
+func ResolveRandom(expression, seed string) string {
 	parts := strings.Fields(strings.ToLower(expression))
 	if len(parts) != len(fields) || !strings.Contains(expression, "~") {
 		return expression
@@ -17,14 +17,14 @@ func Settle(expression, seed string) string {
 	for i := range parts {
 		entries := strings.Split(parts[i], ",")
 		for j := range entries {
-			entries[j] = fields[i].settle(entries[j], seed+" "+strconv.Itoa(i)+" "+strconv.Itoa(j))
+			entries[j] = fields[i].resolveRandom(entries[j], seed+" "+strconv.Itoa(i)+" "+strconv.Itoa(j))
 		}
 		parts[i] = strings.Join(entries, ",")
 	}
 	return strings.Join(parts, " ")
 }
 
-func (f *field) settle(entry, seed string) string {
+func (f *field) resolveRandom(entry, seed string) string {
 	first, second, random := strings.Cut(entry, "~")
 	if !random {
 		return entry

@@ -181,7 +181,8 @@ func expressionOf(r *rand.Rand) (text string, fits func(shown) bool) {
 	}
 }
 
-// The due times of random expressions are those that one finds by looking at each minute of five years. COFLUX_SLOW=1 tries more of them.
+// The due times of random expressions are those that one finds by looking at each minute of five
+// years. COFLUX_SLOW=1 tries more of them.
 func TestAgreesWithEachMinute(t *testing.T) {
 	t.Parallel()
 	count := 10

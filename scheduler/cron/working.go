@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// Calendar tells whether people work on a day, which is given as a time on it.
+// Calendar reports whether the day that contains the given time is a working day.
 type Calendar func(day time.Time) bool
 
-// mondayToFriday is the calendar of a schedule that names none.
+// mondayToFriday is the default calendar.
 func mondayToFriday(day time.Time) bool {
 	return day.Weekday() != time.Saturday && day.Weekday() != time.Sunday
 }
 
-// What becomes of a due time on a free day. The texts are stored, so they are for ever.
+// Policies for a due time on a non-working day. The strings are stored, so they must never change.
 const (
 	Skip   = "skip"
 	Before = "before"
@@ -22,14 +22,15 @@ const (
 )
 
 const (
-	// workingYears is how far ahead a due time is looked for if it depends on working days.
+	// workingYears is the search horizon for a due time that depends on working days.
 	workingYears = 40
-	// longestBreak is how many free days in a row a due time is moved across.
+	// longestBreak is the maximum number of consecutive non-working days across which a due time is
+	// moved.
 	longestBreak = 366
 )
 
-// Follow limits the due times to the working days of a calendar. freeDay is Skip, Before or After, and "" is Skip. Due times that are moved to the
-// same day become one.
+// Follow restricts the due times to the working days of a calendar. freeDay is Skip, Before or
+// After; "" means Skip. Due times that are moved to the same day are merged.
 func (t *Timetable) Follow(calendar Calendar, freeDay string) error {
 	switch {
 	case freeDay != "" && freeDay != Skip && freeDay != Before && freeDay != After:
@@ -41,15 +42,15 @@ func (t *Timetable) Follow(calendar Calendar, freeDay string) error {
 	return nil
 }
 
-// InWords tells whether the schedule is written as in "last working day".
+// InWords reports whether the schedule is a phrase such as "last working day".
 func (t *Timetable) InWords() bool { return t.expression != nil && t.phrase != nil }
 
-// Moves tells whether a free day moves due times instead of dropping them.
+// Moves reports whether a non-working day moves due times instead of dropping them.
 func (t *Timetable) Moves() bool {
 	return t.expression != nil && (t.freeDay == Before || t.freeDay == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())
 }
 
-// Free tells whether a time is on a free day of the schedule's calendar.
+// Free reports whether a time is on a non-working day of the schedule's calendar.
 func (t *Timetable) Free(at int64) bool {
 	return t.calendar != nil && !t.calendar(time.UnixMilli(at).In(t.loc))
 }
@@ -62,17 +63,18 @@ func (t *Timetable) nextInterval(after int64) int64 {
 		if !t.Free(at) {
 			return at
 		}
-		// Days have 23 hours or more, so this never passes the next midnight, however the clock is changed.
+		// Days have 23 hours or more, so this never passes the next midnight, however the clock is
+		// changed.
 		h, m, s := time.UnixMilli(at).In(t.loc).Clock()
 		after = at + max(0, 22*hour-int64(h*3600+m*60+s)*1000)
 		if h >= 22 {
-			after = max(at, (at/(hour/4)+1)*(hour/4)-1) // in all zones, days begin at a quarter of an hour
+			after = max(at, (at/(hour/4)+1)*(hour/4)-1) // in all zones, days begin on a quarter hour
 		}
 	}
 	return 0
 }
 
-// days are those of a month on which the schedule is due.
+// days returns the days of a month on which the schedule is due.
 func (t *Timetable) days(first time.Time) (set uint64) {
 	if t.phrase != nil {
 		if t.calendar == nil {
@@ -91,7 +93,7 @@ func (t *Timetable) days(first time.Time) (set uint64) {
 		}
 		return months[of]>>day.Day()&1 == 1
 	}
-	towards := map[string]int{Before: 1, After: -1}[t.freeDay] // the free days for which a working day stands in
+	towards := map[string]int{Before: 1, After: -1}[t.freeDay] // direction of the non-working days that a working day replaces
 	for day := first; day.Month() == first.Month(); day = day.AddDate(0, 0, 1) {
 		due := allows(day)
 		if !due && towards == 0 || !t.calendar(day) {

@@ -1,6 +1,7 @@
-// Package holidays knows the public holidays of countries, their regions and some markets.
+// Package holidays provides the public holidays of countries, their regions and some markets.
 //
-// generate.py writes the data from the Python package holidays, whose licence (MIT) is in LICENSE.holidays, and describes the format.
+// generate.py generates the data from the Python package holidays, whose licence (MIT) is in
+// LICENSE.holidays, and describes the format.
 package holidays
 
 import (
@@ -17,27 +18,27 @@ import (
 //go:embed holidays.tsv.gz
 var packed []byte
 
-// FirstYear is the first one that the data has.
+// FirstYear is the first year that the data covers.
 const FirstYear = 2025
 
 // Place is a country (DE), a region (DE-BY) or a market (XNYS).
 type Place struct {
 	Code, Name string
 	Weekend    []time.Weekday
-	// Until is the last day of which its holidays are known, as 2035-12-31.
+	// Until is the last date for which holidays are known, in the form 2035-12-31.
 	Until string
 
-	lines string
-	above *Place
+	lines   string
+	country *Place
 }
 
-// Day is a holiday, or a day of the weekend on which people work.
+// Day is a holiday, or a working day on a weekend.
 type Day struct {
 	Name    string
 	Working bool
 }
 
-// All are the places, each region after its country. Callers must not change them.
+// All returns all places, each region after its country. Callers must not modify them.
 var All = sync.OnceValue(func() (places []*Place) {
 	var text []byte
 	r, err := gzip.NewReader(bytes.NewReader(packed))
@@ -56,7 +57,7 @@ var All = sync.OnceValue(func() (places []*Place) {
 			p.Weekend = append(p.Weekend, time.Weekday(digit-'0'))
 		}
 		if strings.Contains(p.Code, "-") {
-			p.above = country
+			p.country = country
 		} else {
 			country = p
 		}
@@ -65,7 +66,7 @@ var All = sync.OnceValue(func() (places []*Place) {
 	return places
 })
 
-// Find gives the place with a code or a name, in any case. The error is a sentence.
+// Find returns the place with the given code or name, ignoring case. The error is a sentence.
 func Find(text string) (*Place, error) {
 	code := strings.NewReplacer("/", "-", "_", "-").Replace(strings.ToUpper(strings.TrimSpace(text)))
 	if rest, ok := strings.CutPrefix(code+"-", "UK-"); ok {
@@ -84,14 +85,14 @@ func Find(text string) (*Place, error) {
 	return nil, fmt.Errorf("the public holidays of %q are not known: '%s' lists the codes", text, list)
 }
 
-// Country is the country of a region, and nil for other places.
-func (p *Place) Country() *Place { return p.above }
+// Country returns the country of a region, or nil for other places.
+func (p *Place) Country() *Place { return p.country }
 
-// Days are the holidays and the working days on weekends, by their dates.
+// Days returns the holidays and the working days on weekends, by date.
 func (p *Place) Days() map[string]Day {
 	days := map[string]Day{}
-	if p.above != nil {
-		days = p.above.Days()
+	if p.country != nil {
+		days = p.country.Days()
 	}
 	for line := range strings.Lines(p.lines) {
 		if fields := strings.Split(strings.TrimSuffix(line, "\n"), "\t"); fields[1] == "-" {

@@ -117,7 +117,8 @@ type simAgent struct {
 	provides, accepts state.Tags
 	first, able       bool
 	resources         state.Amounts
-	// stream is the term of the leader that it is connected to, 0 for none; reconciled once the session is known there.
+	// stream is the term of the leader that it is connected to, 0 for none; reconciled once the
+	// session is known there.
 	stream     int
 	generation int // of the stream: replies to an earlier one are lost
 	opening    bool
@@ -367,7 +368,7 @@ func (s *sim) soft() scheduler.Soft {
 	return soft
 }
 
-// holds tells whether the agent of a session still has a process of the execution.
+// holds reports whether the agent of a session still has a process of the execution.
 func (s *sim) holds(session, id string) bool {
 	for _, a := range s.agents {
 		if a.session == session && a.bodies[id] != nil {

@@ -28,7 +28,8 @@ type keeper struct {
 	assets []string // that it knows of
 }
 
-// keeps has the execution do something about assets, now and then; false when it does something else.
+// keeps has the execution do something about assets, now and then; false when it does something
+// else.
 func (b *simExecution) keeps() bool {
 	k := &b.keeper
 	n := k.rng.IntN(100)
@@ -118,7 +119,7 @@ func with(set map[string]bool, keys []string) map[string]bool {
 	return set
 }
 
-// keeping tells whether a reply is about assets, and checks it.
+// keeping reports whether a reply is about assets, and checks it.
 func (o *oracle) keeping(r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
 	switch r := r.(type) {
 	case *scheduler.SaveCheckpoints:

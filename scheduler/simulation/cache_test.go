@@ -36,7 +36,7 @@ func (e *oracleExec) caches(module, target string, c *state.Cache, arguments []s
 	return e
 }
 
-// standsIn tells whether c can stand in for e at the time: surely, or unless it may wait for it.
+// standsIn reports whether c can stand in for e at the time: surely, or unless it may wait for it.
 func (o *oracle) standsIn(c, e *oracleExec, now int64) (surely, perhaps bool) {
 	switch {
 	case e.same == "" || c.same != e.same || step(c.id) == step(e.id) || !o.inherits(e.workspace, c.workspace):

@@ -63,7 +63,8 @@ func (o *oracle) rows(v *state.View) (rows []*state.Execution) {
 	return rows
 }
 
-// abandoned takes over what was given up, in the order of the sweeps: what follows it may take the place of others.
+// abandoned takes over what was given up, in the order of the sweeps: what follows it may take the
+// place of others.
 func (o *oracle) abandoned(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
 	if want.result != "" || e.Result == nil || e.Result.Type != state.ResultAbandoned && !strings.HasPrefix(resultText(e.Result), gaveUp) {
 		return nil
@@ -135,7 +136,8 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 	return o.elsewhere(t, v, want, e)
 }
 
-// awaited tells whether an execution may go to a session that drains: no other one could run it, and its caller stays there until it has ended.
+// awaited reports whether an execution may go to a session that drains: no other one could run it,
+// and its caller stays there until it has ended.
 func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bool {
 	if o.able(v, want, e) != "" {
 		return false
@@ -158,7 +160,8 @@ func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bo
 	return false
 }
 
-// mayLive gives an earlier attempt in the same workspace that is not known to be gone, nil when there is none.
+// mayLive gives an earlier attempt in the same workspace that is not known to be gone, nil when
+// there is none.
 func (o *oracle) mayLive(t *turn, v *state.View, e *state.Execution) *state.Execution {
 	for before := range v.Attempts(e.ID().StepID()) {
 		if before.Workspace != e.Workspace || before.Session == "" || before.Attempt == e.Attempt ||
@@ -175,7 +178,8 @@ func (o *oracle) mayLive(t *turn, v *state.View, e *state.Execution) *state.Exec
 	return nil
 }
 
-// elsewhere: after a failure another node comes first, if one could take the execution at the end of the turn.
+// elsewhere: after a failure another node comes first, if one could take the execution at the end
+// of the turn.
 func (o *oracle) elsewhere(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
 	if want.before == nil || !failure(want.before.result) || want.before.node != want.node {
 		return nil

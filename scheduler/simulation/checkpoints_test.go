@@ -52,7 +52,8 @@ func (o *oracle) saved(r *scheduler.SaveCheckpoints, reply scheduler.Reply) erro
 	return nil
 }
 
-// found are the checkpoints with which an execution begins: those of the nearest workspace in which there are any.
+// found are the checkpoints with which an execution begins: those of the nearest workspace in which
+// there are any.
 func (o *oracle) found(e *oracleExec) map[string]string {
 	for w := e.workspace; w != ""; w = o.rooms[w].base {
 		if known := o.checkpoints[step(e.id)+" "+w]; known != nil {
@@ -62,7 +63,8 @@ func (o *oracle) found(e *oracleExec) map[string]string {
 	return nil
 }
 
-// inherit gives a new step of a durable run the checkpoints of the latest equal call that has failed, if it has got any.
+// inherit gives a new step of a durable run the checkpoints of the latest equal call that has
+// failed, if it has got any.
 func (o *oracle) inherit(v *state.View, e *oracleExec, row *state.Execution) {
 	if row.MemoKey == "" || o.found(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
 		return
@@ -74,7 +76,8 @@ func (o *oracle) inherit(v *state.View, e *oracleExec, row *state.Execution) {
 	}
 }
 
-// compareCheckpoints holds that every execution which has not begun finds the last word of those before it.
+// compareCheckpoints holds that every execution which has not begun finds the last word of those
+// before it.
 func (o *oracle) compareCheckpoints(v *state.View) error {
 	for _, id := range o.order {
 		e := o.execs[id]

@@ -56,7 +56,8 @@ func (o *oracle) collapse(e *oracleExec) {
 	}
 }
 
-// waited tells whether anything waits: then an earlier call may stay, because a later one waits for it.
+// waited reports whether anything waits: then an earlier call may stay, because a later one waits
+// for it.
 func (o *oracle) waited() bool {
 	for _, e := range o.execs {
 		if e.waiting {

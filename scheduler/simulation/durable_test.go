@@ -34,8 +34,9 @@ func (b *simExecution) count(r *scheduler.SubmitStep) {
 	b.equal[durableCall(r)]++
 }
 
-// loses books what follows when a durable execution was lost with its process or node: the next attempt at once, or, after
-// the third loss in a row in which no step was completed, an error. It tells whether it is resumed.
+// loses books what follows when a durable execution was lost with its process or node: the next
+// attempt at once, or, after the third loss in a row in which no step was completed, an error. It
+// tells whether it is resumed.
 func (o *oracle) loses(e *oracleExec, r *state.Result, now int64) bool {
 	vanished := r.Type == state.ResultError && r.Error.Vanished
 	e.perished = r.Lost()
@@ -65,7 +66,8 @@ func (o *oracle) loses(e *oracleExec, r *state.Result, now int64) bool {
 	return true
 }
 
-// progress tells whether a step that the execution called, or was given, came to a value while it was there.
+// progress reports whether a step that the execution called, or was given, came to a value while it
+// was there.
 func (o *oracle) progress(e *oracleExec) bool {
 	came := func(id string) bool {
 		last, result := o.outcome(id)

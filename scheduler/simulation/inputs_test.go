@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// asker is what an execution makes of inputs. Its choices are its own, so that executions which ask nothing are as they would be.
+// asker is what an execution makes of inputs. Its choices are its own, so that executions which ask
+// nothing are as they would be.
 type asker struct {
 	rng    *rand.Rand
 	left   int // questions still to ask
@@ -19,7 +20,8 @@ type asker struct {
 	wait   string // the input that it waits for
 }
 
-// asks has the execution do something about inputs, now and then; false when it does something else.
+// asks has the execution do something about inputs, now and then; false when it does something
+// else.
 func (b *simExecution) asks() bool {
 	a := &b.asker
 	n := a.rng.IntN(100)
@@ -55,7 +57,8 @@ func (b *simExecution) question() {
 	}
 }
 
-// lookInput reads the response that the execution waits for; false while there is none. Like a leader it has the wait noted.
+// lookInput reads the response that the execution waits for; false while there is none. Like a
+// leader it has the wait noted.
 func (b *simExecution) lookInput() bool {
 	id, _ := state.ParseInputID(b.asker.wait)
 	in := b.view().Input(id)

@@ -10,12 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simLeases has agents ask for longer leases, go out of contact until their short leases have run out, and come back.
+// simLeases has agents ask for longer leases, go out of contact until their short leases have run
+// out, and come back.
 type simLeases struct {
 	*sim
 	rng *rand.Rand
-	// silent is, by session, for how long nothing was heard of it; ending counts the leases of it that the leader is ending, until
-	// when the agent is not let in.
+	// silent is, by session, for how long nothing was heard of it; ending counts the leases of it
+	// that the leader is ending, until when the agent is not let in.
 	silent map[string]int64
 	ending map[string]int
 }
@@ -42,7 +43,8 @@ func (l *simLeases) act() {
 	}
 }
 
-// fallSilent cuts an agent off for as long as a short lease: its fence kills what has no longer one, and the leader gives up some.
+// fallSilent cuts an agent off for as long as a short lease: its fence kills what has no longer
+// one, and the leader gives up some.
 func (l *simLeases) fallSilent(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
@@ -64,7 +66,8 @@ func (l *simLeases) fallSilent(a *simAgent) {
 	}
 }
 
-// changed: the next leader counts silence anew, and gives up nothing that the last one was about to.
+// changed: the next leader counts silence anew, and gives up nothing that the last one was about
+// to.
 func (l *simLeases) changed() {
 	clear(l.silent)
 	clear(l.ending)

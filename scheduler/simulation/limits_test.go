@@ -10,8 +10,8 @@ import (
 )
 
 // simKey is a limit for each value of the second argument, of which there are few.
-func simKey(most int) state.DeclaredLimit {
-	return state.DeclaredLimit{Name: "key:{k}", Most: most, Params: []state.LimitParam{{Index: 1, Default: "0"}}}
+func simKey(limit int) state.DeclaredLimit {
+	return state.DeclaredLimit{Name: "key:{k}", Most: limit, Params: []state.LimitParam{{Index: 1, Default: "0"}}}
 }
 
 // simLimiter changes limits while work is running.
@@ -25,7 +25,7 @@ func (l *simLimiter) act() {
 		switch {
 		case !l.oracle.live(id):
 		case l.calm:
-			// Calls that need what their callers hold would wait for ever.
+			// Calls that need what their callers hold would wait forever.
 			if set := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (set == nil || set.Most < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
 			} else if len(l.inbox) == 0 && (set.Rate == nil || set.Rate.Count < 1000) {
@@ -71,21 +71,21 @@ func mostOf(v *state.View, workspace, name string) int {
 			return l.Most
 		}
 	}
-	most := math.MaxInt
+	limit := math.MaxInt
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
 			if s.State != state.SessionLost && t.Name == "b" && name != "shared" {
-				most = min(most, 1)
+				limit = min(limit, 1)
 			} else if s.State != state.SessionLost && t.Name == "a" {
-				most = min(most, 2)
+				limit = min(limit, 2)
 			}
 		}
 	}
-	return most
+	return limit
 }
 
-// running are the executions of a workspace that need a name and may be alive: those that were given away and have no result, and those
-// whose processes live on some agent.
+// running are the executions of a workspace that need a name and may be alive: those that were
+// given away and have no result, and those whose processes live on some agent.
 func (s *sim) running(v *state.View, workspace, name string) (ids map[string]bool) {
 	ids = map[string]bool{}
 	add := func(e *state.Execution) {
@@ -122,8 +122,8 @@ func (s *sim) limits(t *turn) {
 		}
 		e := v.Execution(ev.Execution)
 		for _, name := range namesOf(v, e) {
-			if all, most := s.running(v, e.Workspace, name), mostOf(v, e.Workspace, name); name != "" && len(all) > most {
-				s.failf("%s was given away, and now %v run that need %s: more than %d", ev.Execution, all, name, most)
+			if all, limit := s.running(v, e.Workspace, name), mostOf(v, e.Workspace, name); name != "" && len(all) > limit {
+				s.failf("%s was given away, and now %v run that need %s: more than %d", ev.Execution, all, name, limit)
 			}
 			rate := rateOf(v, e.Workspace, name)
 			if rate == nil || name == "" {
@@ -175,7 +175,7 @@ func rateOf(v *state.View, workspace, name string) *state.Rate {
 	return nil
 }
 
-// held tells whether an execution waits behind a limit or a rate.
+// held reports whether an execution waits behind a limit or a rate.
 func (o *oracle) held(t *turn, v *state.View, e *state.Execution) bool {
 	n := map[string]int{}
 	for h := range v.Holds() {

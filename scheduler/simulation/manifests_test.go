@@ -63,7 +63,8 @@ func (o *oracle) registered(r *scheduler.RegisterManifests, reply scheduler.Repl
 	})
 }
 
-// compareFlows holds what is registered in a workspace against the books. An archived one loses it sooner or later.
+// compareFlows holds what is registered in a workspace against the books. An archived one loses it
+// sooner or later.
 func (o *oracle) compareFlows(v *state.View, id string) error {
 	if !o.live(id) {
 		return nil

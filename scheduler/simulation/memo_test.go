@@ -11,8 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// share has a call say how it is memoised, and makes it one of few, mostly, so that others are equal to it. The first
-// argument, which says how deep the execution may call, is always part of the key: so no execution waits for something above itself.
+// share has a call say how it is memoised, and makes it one of few, mostly, so that others are
+// equal to it. The first argument, which says how deep the execution may call, is always part of
+// the key: so no execution waits for something above itself.
 func share(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 	seed := rng.Uint64()
 	if rng.IntN(5) > 0 {
@@ -64,8 +65,9 @@ func (o *oracle) memoAnywhere(parent *oracleExec, r *scheduler.SubmitStep) strin
 	return strings.Join(parts, " ")
 }
 
-// memoised are the executions of which a call with the memo must be given one: the newest that are open or gave a value;
-// more than one if they were made at the same time. A caller that calls again (own) is also given the loss of what may not be.
+// memoised are the executions of which a call with the memo must be given one: the newest that are
+// open or gave a value; more than one if they were made at the same time. A caller that calls again
+// (own) is also given the loss of what may not be.
 func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
@@ -86,7 +88,8 @@ func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 	return ids
 }
 
-// standingFailures returns the failed calls with the memo that a resumed attempt must be given again.
+// standingFailures returns the failed calls with the memo that a resumed attempt must be given
+// again.
 func (o *oracle) standingFailures(parent *oracleExec, memo string) (ids []string) {
 	for by := parent.replays; by != nil; by = by.replays {
 		answers := slices.Collect(maps.Values(by.hits))
@@ -110,7 +113,8 @@ func (o *oracle) standingFailures(parent *oracleExec, memo string) (ids []string
 	return ids
 }
 
-// hit checks a call that may have been given what was there already; made tells whether it had to make a step instead.
+// hit checks a call that may have been given what was there already; made tells whether it had to
+// make a step instead.
 func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer string) (made bool, err error) {
 	own := r.Memo == nil && o.runDurable[runOf(parent.id)]
 	found := o.memoised(memo, parent.workspace, own)
@@ -140,8 +144,9 @@ func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer s
 	return false, nil
 }
 
-// conspire has the execution make a call that is equal to one that is there, right after a user has cancelled the caller of
-// that one, which is open: it must not be given; or has run that one again: it must be given the new attempt.
+// conspire has the execution make a call that is equal to one that is there, right after a user has
+// cancelled the caller of that one, which is open: it must not be given; or has run that one again:
+// it must be given the new attempt.
 func (b *simExecution) conspire(r *scheduler.SubmitStep) {
 	again := b.rng.IntN(2) == 0
 	for e := range b.view().RunExecutions(runOf(b.id), 2) {

@@ -11,8 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// oracle keeps its own books of what was answered and says what must follow from it. It knows nothing of sweeps,
-// queues or indexes: a cancellation or a loss is in force at once.
+// oracle keeps its own books of what was answered and says what must follow from it. It knows
+// nothing of sweeps, queues or indexes: a cancellation or a loss is in force at once.
 type oracle struct {
 	execs    map[string]*oracleExec
 	order    []string // ids of executions as they were made
@@ -84,10 +84,12 @@ type oracleExec struct {
 	delay     int64
 	hits      map[int64]string // by number of the request
 	asked     map[int64]string // inputs, likewise
-	// all are what it waits for before it starts, any those of which one is enough; refs are what its value refers to.
+	// all are what it waits for before it starts, any those of which one is enough; refs are what
+	// its value refers to.
 	all, any, refs []string
 	waiting        bool // for them
-	// durable: it is resumed; losses in a row without progress, and the attempt with which its recurrence began.
+	// durable: it is resumed; losses in a row without progress, and the attempt with which its
+	// recurrence began.
 	durable, resumed bool
 	losses, lap      int
 	once, perished   bool        // not called again when it is lost; it was lost
@@ -205,8 +207,8 @@ func expired(request string, now int64) bool {
 	return age >= scheduler.RequestWindow || age < -scheduler.RequestWindow
 }
 
-// underDoom tells whether the execution or one above it, as far as the workspace goes, was ever cancelled with what is
-// below it.
+// underDoom reports whether the execution or one above it, as far as the workspace goes, was ever
+// cancelled with what is below it.
 func (e *oracleExec) underDoom(workspace string) bool {
 	return e != nil && e.workspace == workspace && (e.cancels || e.parent.underDoom(workspace))
 }

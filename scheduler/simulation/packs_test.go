@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simPacker has finished runs leave the tables, and return when a decision needs them. All the others see them as if they had
-// never left: that is what it is about.
+// simPacker has finished runs leave the tables, and return when a decision needs them. All the
+// others see them as if they had never left: that is what it is about.
 type simPacker struct {
 	*sim
 	blobs  map[string]map[string][]state.Effect // rows by key of the pack and run
@@ -137,7 +137,8 @@ func (p *simPacker) look() {
 	}
 }
 
-// unpack brings a run back, with those that its links lead to, perhaps in parts, and then asks again.
+// unpack brings a run back, with those that its links lead to, perhaps in parts, and then asks
+// again.
 func (p *simPacker) unpack(run string, again mail) {
 	v, seen := p.stores[p.lead].View(), map[string]bool{}
 	var runs []scheduler.UnpackedRun
@@ -169,7 +170,7 @@ func (p *simPacker) unpack(run string, again mail) {
 	p.inbox = append(p.inbox, again)
 }
 
-// needs tells whether a reply asks for a packed run, which is then brought back.
+// needs reports whether a reply asks for a packed run, which is then brought back.
 func (p *simPacker) needs(m mail, r scheduler.Reply) bool {
 	switch m.request.(type) {
 	case *scheduler.UnpackRuns, *scheduler.PackRuns, *scheduler.MergePacks, *scheduler.EraseLeftovers:
@@ -182,7 +183,7 @@ func (p *simPacker) needs(m mail, r scheduler.Reply) bool {
 	return true
 }
 
-// packing tells whether a reply is about packs: the books of the oracle know none.
+// packing reports whether a reply is about packs: the books of the oracle know none.
 func (o *oracle) packing(t *turn, r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
 	switch r.(type) {
 	case *scheduler.UnpackRuns:
@@ -233,7 +234,7 @@ func speaker(r scheduler.Request) string {
 	return ""
 }
 
-// wasPacked tells whether a run is packed, or was unpacked in the turn.
+// wasPacked reports whether a run is packed, or was unpacked in the turn.
 func (o *oracle) wasPacked(t *turn, run string) bool {
 	if p := o.view.Packed(run); p != nil && p.Has(run) {
 		return true

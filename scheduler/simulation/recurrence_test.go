@@ -23,7 +23,8 @@ func (o *oracle) recurs(e *oracleExec, r *state.Result, now int64) {
 	o.collapse(next)
 }
 
-// failed tells whether the run of an execution has failed: the latest attempt of its first step has.
+// failed reports whether the run of an execution has failed: the latest attempt of its first step
+// has.
 func (o *oracle) failed(e *oracleExec) bool {
 	run, _, _ := strings.Cut(e.id, ":")
 	for n, result := 1, ""; ; n++ {

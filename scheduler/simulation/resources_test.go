@@ -14,7 +14,8 @@ var simNeeds = map[string]state.Amounts{
 	"b": {"gpu": state.One, "memory": 3 * gib * state.One},
 }
 
-// equip gives a new session up to two GPUs, and enough of everything where it has to be able to run all there is.
+// equip gives a new session up to two GPUs, and enough of everything where it has to be able to run
+// all there is.
 func (a *simAgent) equip() {
 	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * gib * state.One}
 	if a.able {
@@ -24,16 +25,17 @@ func (a *simAgent) equip() {
 
 const gib = 1 << 30
 
-// used is what an execution says it has used. In every third history that is much: half of a small machine or more, and now and then more than the largest has.
+// used is what an execution says it has used. In every third history that is much: half of a small
+// machine or more, and now and then more than the largest has.
 func (s *sim) used(id string, result state.Result) *state.Usage {
 	if s.seed%3 != 0 {
 		return nil
 	}
 	luck := crc32.ChecksumIEEE([]byte(id))
-	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[luck%8] * gib, Starved: result.Error != nil && luck%3 == 0}
+	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[luck%8] * gib, OOMKilled: result.Error != nil && luck%3 == 0}
 }
 
-// equipped tells whether a session has what an execution needs when nothing is in use.
+// equipped reports whether a session has what an execution needs when nothing is in use.
 func equipped(s *state.Session, e *state.Execution) bool {
 	for name, n := range needsOf(e) {
 		if s.Resources[name] < n {
@@ -50,7 +52,7 @@ func needsOf(e *state.Execution) state.Amounts {
 	return simNeeds[e.Target]
 }
 
-// spare tells whether a session has room for an execution beside those that hold something.
+// spare reports whether a session has room for an execution beside those that hold something.
 func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	memory, expected, gpus := int64(0), int64(0), map[int]int64{}
 	for h := range v.Holds() {
@@ -66,9 +68,9 @@ func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
 	}
-	wants := cmp.Or(needs["memory"], max(e.Expects, scheduler.Expected(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
+	wants := cmp.Or(needs["memory"], max(e.Expects, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
 	if guessed := expected > 0 || needs["memory"] == 0; wants > 0 && guessed && memory+expected+wants > s.Resources["memory"]/10*9 {
-		return false // it may start all the same, and has to if it would wait for ever
+		return false // it may start all the same, and has to if it would wait forever
 	}
 	if wants > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
 		return false
@@ -81,7 +83,7 @@ func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	return needs["gpu"] == 0
 }
 
-// overdue tells whether something has been queued for so long that memory may be kept for it.
+// overdue reports whether something has been queued for so long that memory may be kept for it.
 func overdue(v *state.View, workspace string) bool {
 	for e := range v.Unfinished(workspace) {
 		if e.Queued() && v.Time()-max(e.CreatedAt, e.ExecuteAfter) >= 10*60*1000 {
@@ -91,7 +93,8 @@ func overdue(v *state.View, workspace string) bool {
 	return false
 }
 
-// resources fails if an agent was given something that needs more than the others that may be alive there have left.
+// resources fails if an agent was given something that needs more than the others that may be alive
+// there have left.
 func (s *sim) resources(t *turn) {
 	v := s.view()
 	for h := range v.Holds() {

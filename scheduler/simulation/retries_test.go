@@ -21,8 +21,8 @@ func (s *sim) retries() *state.Retries {
 	return r
 }
 
-// fails books the attempt that must follow a failure at the given time, if one must: counted from the attempts
-// themselves, however they came to be.
+// fails books the attempt that must follow a failure at the given time, if one must: counted from
+// the attempts themselves, however they came to be.
 func (o *oracle) fails(e *oracleExec, r *state.Result, now int64) {
 	c := e.retries
 	if c == nil || e.once && r.Lost() || !o.live(e.workspace) || !failure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {

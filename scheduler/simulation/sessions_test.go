@@ -54,7 +54,7 @@ func (o *oracle) lose(session string) {
 	}
 }
 
-// speaks tells whether a session may still change an execution, or which refusal it must get.
+// speaks reports whether a session may still change an execution, or which refusal it must get.
 func (o *oracle) speaks(session, id string) (e *oracleExec, code string) {
 	e = o.execs[id]
 	s := o.sessions[session]

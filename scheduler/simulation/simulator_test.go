@@ -16,9 +16,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSimulator runs seeded histories of users, agents, leaders and faults against the real tables and checks every
-// entry against an oracle that keeps its own books. COFLUX_SLOW=1 makes it 2,000; COFLUX_SIM_SEEDS sets how many histories;
-// COFLUX_SIM_SEED=k replays one and prints it.
+// TestSimulator runs seeded histories of users, agents, leaders and faults against the real tables
+// and checks every entry against an oracle that keeps its own books. COFLUX_SLOW=1 makes it 2,000;
+// COFLUX_SIM_SEEDS sets how many histories; COFLUX_SIM_SEED=k replays one and prints it.
 func TestSimulator(t *testing.T) {
 	if text := os.Getenv("COFLUX_SIM_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)

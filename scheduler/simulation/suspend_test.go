@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxSimSuspensions bounds the attempts after which an execution of the simulator does not suspend itself any more.
+// maxSimSuspensions bounds the attempts after which an execution of the simulator does not suspend
+// itself any more.
 const maxSimSuspensions = 6
 
 // suspend has the execution give its process up, for a while, or until one of its children is over.
@@ -43,7 +44,8 @@ func (b *simExecution) someChildren() (ids []string) {
 	return ids
 }
 
-// awaiting gives a call an argument that refers to what the execution has called before, and mostly has it wait for that.
+// awaiting gives a call an argument that refers to what the execution has called before, and mostly
+// has it wait for that.
 func (b *simExecution) awaiting(r *scheduler.SubmitStep) {
 	ids := b.someChildren()
 	r.Arguments = append(r.Arguments, refer(ids))
@@ -52,7 +54,8 @@ func (b *simExecution) awaiting(r *scheduler.SubmitStep) {
 	}
 }
 
-// refer is a value that refers to executions; its text says to which, so that equal texts are equal values.
+// refer is a value that refers to executions; its text says to which, so that equal texts are equal
+// values.
 func refer(ids []string) state.Value {
 	v := state.Value{Data: []byte(fmt.Sprint("refs ", ids))}
 	for _, id := range ids {
@@ -119,8 +122,8 @@ func (e *oracleExec) waitFor(indexes []int, arguments []state.Value) *oracleExec
 	return e
 }
 
-// waits tells whether an execution must not start yet: counted from the ends themselves. What may have to wait for it is
-// not waited for.
+// waits reports whether an execution must not start yet: counted from the ends themselves. What may
+// have to wait for it is not waited for.
 func (o *oracle) waits(e *oracleExec) bool {
 	if len(e.any) > 0 {
 		return o.anyOpen(e)
@@ -138,7 +141,7 @@ func (o *oracle) waits(e *oracleExec) bool {
 	return false
 }
 
-// anyOpen tells whether none of those is over of which one is enough.
+// anyOpen reports whether none of those is over of which one is enough.
 func (o *oracle) anyOpen(e *oracleExec) bool {
 	for _, id := range e.any {
 		if in := o.inputs[id]; in != nil && in.response != "" {
@@ -248,7 +251,8 @@ func (s *sim) waits() (all []string) {
 	return all
 }
 
-// waitsLeft finds rows that wait for what is over. Those that wait for a question without an answer stay.
+// waitsLeft finds rows that wait for what is over. Those that wait for a question without an answer
+// stay.
 func (o *oracle) waitsLeft(v *state.View) error {
 	for _, id := range o.order {
 		for w := range v.Waits(execution(v, id).ID()) {

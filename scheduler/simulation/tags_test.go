@@ -23,7 +23,8 @@ func drawTags(rng *rand.Rand, percent int) state.Tags {
 	return tags
 }
 
-// drawRequires are the tags of a call: mostly none, at times a name without values, which takes an inherited tag off.
+// drawRequires are the tags of a call: mostly none, at times a name without values, which takes an
+// inherited tag off.
 func drawRequires(rng *rand.Rand) state.Tags {
 	if rng.IntN(100) < 60 {
 		return nil
@@ -35,7 +36,8 @@ func drawRequires(rng *rand.Rand) state.Tags {
 	return tags
 }
 
-// tag gives a new session its tags. When it is calm the first agent, which serves all targets, can run everything.
+// tag gives a new session its tags. When it is calm the first agent, which serves all targets, can
+// run everything.
 func (a *simAgent) tag() {
 	a.provides, a.accepts, a.able = drawTags(a.rng, 50), nil, false
 	if a.chance(25) {
@@ -62,7 +64,8 @@ func (e *oracleExec) need(run, own state.Tags) {
 // sameNode is what the oracle calls the need for the node of the caller.
 const sameNode = "same node"
 
-// homeless tells whether an execution needs the node of its caller, and that serves its workspace no more.
+// homeless reports whether an execution needs the node of its caller, and that serves its workspace
+// no more.
 func (o *oracle) homeless(e *oracleExec) bool {
 	for _, s := range o.sessions {
 		if e.needs[sameNode][s.node] && !s.lost && s.workspace == e.workspace {
@@ -72,7 +75,7 @@ func (o *oracle) homeless(e *oracleExec) bool {
 	return e.needs[sameNode] != nil
 }
 
-// suits tells whether a session's tags allow an execution.
+// suits reports whether a session's tags allow an execution.
 func (o *oracle) suits(session string, e *oracleExec) bool {
 	s := o.sessions[session]
 	for name, oneOf := range e.needs {
@@ -98,7 +101,8 @@ func (o *oracle) suits(session string, e *oracleExec) bool {
 	return true
 }
 
-// reasons checks what is said of queued executions: that no session could take one is said if, and only if, it is so.
+// reasons checks what is said of queued executions: that no session could take one is said if, and
+// only if, it is so.
 func (o *oracle) reasons(v *state.View) error {
 	said := map[state.Class]string{}
 	for _, id := range o.order {
@@ -119,7 +123,8 @@ func (o *oracle) reasons(v *state.View) error {
 	return nil
 }
 
-// able is a session that does not drain and could run an execution if it had room, "" if there is none.
+// able is a session that does not drain and could run an execution if it had room, "" if there is
+// none.
 func (o *oracle) able(v *state.View, want *oracleExec, e *state.Execution) (id string) {
 	for s := range v.Sessions() {
 		if s.State == state.SessionOpen && s.Serves(e.Class()) && o.suits(s.ID, want) && equipped(s, e) {

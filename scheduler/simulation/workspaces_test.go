@@ -32,7 +32,8 @@ func (s *sim) settleInbox() {
 	s.calm = calm
 }
 
-// pick gives a workspace to ask for: mostly the preferred one, or the first of the first project, sometimes any.
+// pick gives a workspace to ask for: mostly the preferred one, or the first of the first project,
+// sometimes any.
 func (s *sim) pick(prefer string) string {
 	if prefer != "" && s.chance(70) {
 		return prefer
@@ -77,7 +78,8 @@ func (u *simUser) govern() scheduler.Request {
 	}
 }
 
-// rescue ends all pauses and brings an agent that serves everything to every workspace, so that all can come to an end.
+// rescue ends all pauses and brings an agent that serves everything to every workspace, so that all
+// can come to an end.
 func (s *sim) rescue() {
 	for _, id := range s.oracle.roomIDs() {
 		r := s.oracle.rooms[id]
@@ -109,7 +111,7 @@ func (o *oracle) live(id string) bool {
 	return r != nil && r.state != state.WorkspaceArchived
 }
 
-// named gives the live workspace of a name, "" for none.
+// named returns the live workspace of a name, "" for none.
 func (o *oracle) named(project, name string) string {
 	for _, id := range o.roomIDs() {
 		if r := o.rooms[id]; o.live(id) && r.project == project && r.name == name {
@@ -119,7 +121,7 @@ func (o *oracle) named(project, name string) string {
 	return ""
 }
 
-// inherits tells whether a workspace is the other or reaches it along its bases.
+// inherits reports whether a workspace is the other or reaches it along its bases.
 func (o *oracle) inherits(id, from string) bool {
 	for steps := 0; id != ""; steps++ {
 		if id == from {
@@ -141,7 +143,7 @@ func (o *oracle) home(e state.ExecutionID) string {
 	return ""
 }
 
-// servable tells whether a new session finds a workspace to serve.
+// servable reports whether a new session finds a workspace to serve.
 func (o *oracle) servable(r *scheduler.OpenSession) bool {
 	before := o.rooms[r.WorkspaceID]
 	return before == nil || before.project != r.Project || o.live(r.WorkspaceID) || o.named(r.Project, r.Workspace) != ""
@@ -174,7 +176,7 @@ func (o *oracle) madeRoom(id string, r *oracleRoom) error {
 	return nil
 }
 
-// badBase tells whether a workspace of the project (a new one: id "") cannot have the base.
+// badBase reports whether a workspace of the project (a new one: id "") cannot have the base.
 func (o *oracle) badBase(project, id, base string) bool {
 	return base != "" && (!o.live(base) || o.rooms[base].project != project || id != "" && o.inherits(base, id))
 }
@@ -219,8 +221,8 @@ func (o *oracle) governed(r scheduler.Request, reply scheduler.Reply, now int64)
 	return nil
 }
 
-// once has a change made for a new request id. made gives the id of the workspace that the answer must name, "" for a
-// request that must be refused.
+// once has a change made for a new request id. made gives the id of the workspace that the answer
+// must name, "" for a request that must be refused.
 func (o *oracle) once(request string, reply scheduler.Reply, now int64, made func() (string, error)) error {
 	known := o.byULID[request]
 	if request != "" && expired(request, now) && (known == "" || reply.Err != nil) {

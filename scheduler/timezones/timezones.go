@@ -78,8 +78,8 @@ func Refresh() {
 	system.Store(newest(dirs, system.Load()))
 }
 
-// newest returns the newest rules of some directories, or nil if none are newer than the built-in
-// ones. It returns loaded if that has the same version.
+// newest returns the newest rules in dirs, or nil if none are newer than the built-in ones. It
+// returns loaded if that has the same version.
 func newest(dirs []fs.FS, loaded *rules) *rules {
 	var source fs.FS
 	version := builtIn().version
@@ -106,7 +106,7 @@ func newest(dirs []fs.FS, loaded *rules) *rules {
 
 var versionLine = regexp.MustCompile(`^(?:# version )?(\d{4}[a-z]+)`)
 
-// versionOf returns the version of the database in a directory, or "" if it does not say.
+// versionOf returns the version of the database in a directory, or "" if it is not recorded.
 func versionOf(dir fs.FS) string {
 	for _, name := range []string{"tzdata.zi", "+VERSION", "version"} { // Linux, macOS, FreeBSD
 		file, err := dir.Open(name)

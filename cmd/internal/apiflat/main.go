@@ -1,5 +1,5 @@
-// Apiflat prints the API of the package in a directory as one Go file without function bodies. Types
-// from other packages of the same module are copied into it.
+// Apiflat prints the API of the package in a directory as one Go file without function bodies.
+// Types from other packages of the same module are copied into it.
 //
 // .ci/apidiff compares such files. Given the packages themselves, apidiff reports a type that has
 // moved behind an alias as incompatible, and no longer compares its fields and methods.

@@ -8,27 +8,29 @@ import (
 	"time"
 )
 
-// afterQueueing is how long W6 waits once all is queued: the snapshots and the garbage of that are not what the queue costs.
-const afterQueueing = 15 * time.Second
+// settleTime is how long W6 waits after enqueueing, so that the resulting snapshots and garbage do
+// not count toward the cost of the queue.
+const settleTime = 15 * time.Second
 
-// rounds is how often W6 measures each of W1 and W4 on each side.
+// rounds is the number of times W6 measures W1 and W4, both with and without the backlog.
 const rounds = 16
 
-// waiting is what waits during W6.
-type waiting struct {
+// backlogSpec describes the runs that are queued during W6.
+type backlogSpec struct {
 	title, target string
-	limit         string // that is set to 0 before, "" for none
+	limit         string // concurrency limit to set to 0 first, or ""
 }
 
-var backlogs = map[string]waiting{
+var backlogs = map[string]backlogSpec{
 	"w6":       {title: "W6 backlog", target: "served_by_nobody"},
 	"w6-limit": {title: "W6 one limit", target: "limited", limit: "coflux_bench"},
 	"w6-keys":  {title: "W6 many limits", target: "keyed", limit: "coflux_bench:{n}"},
 }
 
-// backlog is W6: how much longer W1 and W4 take while many runs are queued that nothing can run. It takes turns with a mesh that has
-// no queue, so that a machine that changes its pace changes it for both; without one it measures before and after.
-func (b *Bench) backlog(ctx context.Context, w waiting) ([]Figure, error) {
+// backlog runs W6, which measures how much W1 and W4 slow down while many unrunnable runs are
+// queued. It alternates with a control mesh that has no queue, so that changes in machine speed
+// affect both. Without a control mesh, it measures before and after enqueueing.
+func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 	var before, after []pair
 	if b.Beside == nil {
 		for range rounds {
@@ -43,13 +45,13 @@ func (b *Bench) backlog(ctx context.Context, w waiting) ([]Figure, error) {
 		return nil, err
 	}
 	select {
-	case <-time.After(afterQueueing):
+	case <-time.After(settleTime):
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	for i := range 2 * rounds {
 		at, into := b, &after
-		if b.Beside != nil && (i+i/2)%2 == 0 { // 0 1 1 0: neither side is always the first
+		if b.Beside != nil && (i+i/2)%2 == 0 { // 0 1 1 0: neither side always goes first
 			at, into = b.Beside, &before
 		} else if b.Beside == nil && i >= rounds {
 			break
@@ -60,19 +62,19 @@ func (b *Bench) backlog(ctx context.Context, w waiting) ([]Figure, error) {
 		}
 		*into = append(*into, p)
 	}
-	hello, helloAfter := middle(before, func(p pair) Figure { return p.hello }), middle(after, func(p pair) Figure { return p.hello })
-	burst, burstAfter := middle(before, func(p pair) Figure { return p.burst }), middle(after, func(p pair) Figure { return p.burst })
-	what := func(before, after Figure) string {
+	hello, helloAfter := median(before, func(p pair) Result { return p.hello }), median(after, func(p pair) Result { return p.hello })
+	burst, burstAfter := median(before, func(p pair) Result { return p.burst }), median(after, func(p pair) Result { return p.burst })
+	what := func(before, after Result) string {
 		return fmt.Sprintf("%v instead of %v %s while %d runs wait", after.Value, before.Value, before.Unit, b.Queued)
 	}
-	return []Figure{
+	return []Result{
 		{Name: w.title + " W1", What: what(hello, helloAfter), Unit: "x", Count: hello.Count, Value: round(helloAfter.Value / hello.Value)},
 		{Name: w.title + " W4", What: what(burst, burstAfter), Unit: "x", Count: burst.Count, Value: round(burst.Value / burstAfter.Value)},
 	}, nil
 }
 
-// pair is W1 and W4 once.
-type pair struct{ hello, burst Figure }
+// pair holds one measurement each of W1 and W4.
+type pair struct{ hello, burst Result }
 
 func (b *Bench) pair(ctx context.Context) (p pair, err error) {
 	if p.hello, err = b.hello(ctx); err == nil {
@@ -81,29 +83,30 @@ func (b *Bench) pair(ctx context.Context) (p pair, err error) {
 	return p, err
 }
 
-// middle gives the median of some figures.
-func middle(of []pair, which func(pair) Figure) Figure {
-	var figures []Figure
-	for _, p := range of {
-		figures = append(figures, which(p))
+// median returns the median of the results that pick selects from pairs.
+func median(pairs []pair, pick func(pair) Result) Result {
+	var results []Result
+	for _, p := range pairs {
+		results = append(results, pick(p))
 	}
-	slices.SortFunc(figures, func(x, y Figure) int { return cmp.Compare(x.Value, y.Value) })
-	return figures[len(figures)/2]
+	slices.SortFunc(results, func(x, y Result) int { return cmp.Compare(x.Value, y.Value) })
+	return results[len(results)/2]
 }
 
-// enqueue starts runs that nothing can run: nobody serves their workflow, or a limit that they need is 0.
-func (b *Bench) enqueue(ctx context.Context, w waiting, n int) error {
+// enqueue submits n runs that cannot start, because no node serves their workflow or their
+// concurrency limit is 0.
+func (b *Bench) enqueue(ctx context.Context, w backlogSpec, n int) error {
 	if w.limit != "" {
 		if err := b.Clients[0].SetConcurrency(ctx, b.Workspace, w.limit, 0); err != nil {
 			return err
 		}
 	}
-	b.say("W6: %d runs of %s, which do not start", n, w.target)
+	b.logf("W6: %d runs of %s, which do not start", n, w.target)
 	start := time.Now()
 	err := each(ctx, n, func(ctx context.Context, i int) error {
 		_, err := b.submit(ctx, b.client(i), w.target, i)
 		return err
 	})
-	b.say("W6: queued after %s", time.Since(start).Round(time.Millisecond))
+	b.logf("W6: queued after %s", time.Since(start).Round(time.Millisecond))
 	return err
 }

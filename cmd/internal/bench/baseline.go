@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// Baseline is what the machine itself can do, measured beside the workloads.
+// Baseline is the raw performance of the machine, measured alongside the workloads.
 type Baseline struct {
 	CPUs        int     `json:"cpus"`
-	Load        float64 `json:"load"` // of the last minute, before the benchmark
+	Load        float64 `json:"load"` // 1-minute load average before the benchmark
 	Python      string  `json:"python"`
 	ForkMS      float64 `json:"pythonForkMs"`      // fork and exit of a child of a bare Python process
-	ForkRate    float64 `json:"pythonForksPerSec"` // one after the other
-	StartMS     float64 `json:"pythonStartMs"`     // start and end of a new interpreter
+	ForkRate    float64 `json:"pythonForksPerSec"` // sequential
+	StartMS     float64 `json:"pythonStartMs"`     // startup and exit of a new interpreter
 	FdatasyncMS float64 `json:"fdatasyncMs"`       // median after a write of 300 bytes, in the data directory
 	Fdatasync99 float64 `json:"fdatasyncP99Ms"`
 }
@@ -37,7 +37,7 @@ for _ in range(n):
 print(sys.version.split()[0], (time.perf_counter() - start) / n, sys.executable)
 `
 
-// MeasureBaseline measures the machine with this interpreter and this directory's disk.
+// MeasureBaseline measures the machine, using the given interpreter and the disk that holds dir.
 func MeasureBaseline(ctx context.Context, python, dir string, cpus int) (Baseline, error) {
 	if python == "" {
 		python = "python3"
@@ -59,7 +59,8 @@ func MeasureBaseline(ctx context.Context, python, dir string, cpus int) (Baselin
 		return base, fmt.Errorf("measure the forks of %s: it printed %q", python, out)
 	}
 	base.Python, base.ForkMS, base.ForkRate = fields[0], round(seconds*1000), round(1/seconds)
-	// The name may be a script that looks for the interpreter: nodes start the interpreter itself.
+	// python may be a wrapper script that locates the interpreter; nodes start the interpreter
+	// directly.
 	if fields[2] != "" {
 		python = fields[2]
 	}
@@ -106,14 +107,14 @@ func fdatasyncs(path string) ([]time.Duration, error) {
 // Memory is the resident memory of the mesh, in MiB.
 type Memory struct {
 	Nodes    []float64 `json:"nodesMiB"`     // each node's process
-	Children int       `json:"children"`     // processes below the nodes
-	PythonMB float64   `json:"childrenMiB"`  // their proportional share, in sum
-	PeakNode float64   `json:"peakNodeMiB"`  // highest a node ever had
-	CPU      float64   `json:"nodesCpuSec"`  // used by the nodes so far
-	ChildCPU float64   `json:"reapedCpuSec"` // used by ended processes that a node itself has reaped
+	Children int       `json:"children"`     // number of descendants of the nodes
+	PythonMB float64   `json:"childrenMiB"`  // their total proportional set size (PSS)
+	PeakNode float64   `json:"peakNodeMiB"`  // highest peak of any node
+	CPU      float64   `json:"nodesCpuSec"`  // CPU time of the nodes so far
+	ChildCPU float64   `json:"reapedCpuSec"` // CPU time of processes that the nodes have reaped
 }
 
-// MeasureMemory looks at the nodes and all processes below them.
+// MeasureMemory measures the node processes and all their descendants.
 func MeasureMemory(pids []int) (Memory, error) {
 	var m Memory
 	below := descendants(pids)
@@ -131,7 +132,7 @@ func MeasureMemory(pids []int) (Memory, error) {
 	for _, pid := range below {
 		rollup, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 		if err != nil {
-			continue // it has just ended
+			continue // the process just exited
 		}
 		m.Children++
 		total += kib(string(rollup), "Pss:")
@@ -140,7 +141,7 @@ func MeasureMemory(pids []int) (Memory, error) {
 	return m, nil
 }
 
-// kib reads a line such as "VmRSS:  1234 kB".
+// kib returns the number in the line that starts with key, such as "VmRSS: 1234 kB".
 func kib(text, key string) float64 {
 	for l := range strings.Lines(text) {
 		if rest, ok := strings.CutPrefix(l, key); ok {
@@ -151,7 +152,8 @@ func kib(text, key string) float64 {
 	return 0
 }
 
-// stat returns the fields of /proc/PID/stat behind the name, which may hold anything.
+// stat returns the fields of /proc/PID/stat after the command name, which may contain any
+// character.
 func stat(pid int) []string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -160,7 +162,8 @@ func stat(pid int) []string {
 	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 }
 
-// cpu is the time used by a process and by its reaped children, in seconds; the kernel counts in 1/100 s.
+// cpu returns the CPU time of a process and of its reaped children, in seconds. The kernel counts
+// in units of 1/100 s.
 func cpu(pid int) (own, reaped float64) {
 	f := stat(pid)
 	if len(f) < 15 {
@@ -173,7 +176,7 @@ func cpu(pid int) (own, reaped float64) {
 	return (n[0] + n[1]) / 100, (n[2] + n[3]) / 100
 }
 
-// descendants of processes.
+// descendants returns the PIDs of all descendants of roots.
 func descendants(roots []int) []int {
 	children := map[int][]int{}
 	entries, err := os.ReadDir("/proc")

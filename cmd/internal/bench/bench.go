@@ -1,4 +1,5 @@
-// Package bench measures a mesh with fixed workloads, and the machine below it, so that ratios can be compared.
+// Package bench measures a mesh with fixed workloads, along with the machine it runs on, so that
+// ratios can be compared.
 package bench
 
 import (
@@ -24,7 +25,7 @@ const Module = "coflux_bench"
 //go:embed coflux_bench.py
 var Source string
 
-// WriteModule writes the module into a directory.
+// WriteModule writes the Python module to dir.
 func WriteModule(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, Module+".py"), []byte(Source), 0o600); err != nil {
 		return fmt.Errorf("write the benchmark's module: %w", err)
@@ -32,13 +33,14 @@ func WriteModule(dir string) error {
 	return nil
 }
 
-// Names of the workloads that are run if none is named, in their order, and of all.
+// The names of the default workloads and of all workloads, in the order in which they run.
 var (
 	defaults = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w4", "w7", "w8", "w5"}
 	all      = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}
 )
 
-// Workloads checks names; none means the usual ones. The result is in the order in which they are run.
+// Workloads validates names and returns them in the order in which they run. If names is empty, it
+// returns the defaults.
 func Workloads(names []string) ([]string, error) {
 	if len(names) == 0 {
 		return defaults, nil
@@ -59,20 +61,20 @@ func Workloads(names []string) ([]string, error) {
 
 // Bench runs workloads on a mesh that serves Module.
 type Bench struct {
-	Clients   []*client.Client // of all nodes, or of one
-	Workspace string           // id
-	PIDs      []int            // of the nodes, where they are known
-	Queued    int              // runs that nothing can run, for w6
-	Beside    *Bench           // a mesh like this one without these, to compare with; nil for none
+	Clients   []*client.Client // for all nodes, or for one
+	Workspace string           // ID
+	PIDs      []int            // of the nodes, if known
+	Queued    int              // number of unrunnable runs for w6
+	Beside    *Bench           // control mesh without the queued runs, or nil
 	Progress  func(string)
 }
 
-// Figure is what one workload gave. Which fields are set depends on the workload.
-type Figure struct {
+// Result is a measurement from one workload. Which fields are set depends on the workload.
+type Result struct {
 	Name   string  `json:"name"`
 	What   string  `json:"what"`
 	Unit   string  `json:"unit"`
-	Value  float64 `json:"value"` // the figure to compare with the targets
+	Value  float64 `json:"value"` // the value to compare with the targets
 	P50    float64 `json:"p50,omitempty"`
 	P90    float64 `json:"p90,omitempty"`
 	P99    float64 `json:"p99,omitempty"`
@@ -80,8 +82,8 @@ type Figure struct {
 	Higher bool    `json:"higherIsBetter"`
 }
 
-// Run runs one workload; w5 is measured by Memory.
-func (b *Bench) Run(ctx context.Context, name string) ([]Figure, error) {
+// Run runs one workload. For w5, see MeasureMemory.
+func (b *Bench) Run(ctx context.Context, name string) ([]Result, error) {
 	switch name {
 	case "w1":
 		return one(b.hello(ctx))
@@ -111,9 +113,9 @@ func (b *Bench) Run(ctx context.Context, name string) ([]Figure, error) {
 	return nil, fmt.Errorf("the workload %q cannot be run", name)
 }
 
-func one(f Figure, err error) ([]Figure, error) { return []Figure{f}, err }
+func one(f Result, err error) ([]Result, error) { return []Result{f}, err }
 
-func (b *Bench) say(format string, args ...any) {
+func (b *Bench) logf(format string, args ...any) {
 	if b.Progress != nil {
 		b.Progress(fmt.Sprintf(format, args...))
 	}
@@ -134,7 +136,7 @@ func (b *Bench) submit(ctx context.Context, c *client.Client, target string, arg
 	return got.RunID, nil
 }
 
-// await waits for a run's value.
+// await waits for a run to finish, and returns an error unless it produced a value.
 func (b *Bench) await(ctx context.Context, c *client.Client, run string) error {
 	for {
 		got, err := c.AwaitRun(ctx, b.Workspace, run, 30*time.Second)
@@ -152,7 +154,7 @@ func (b *Bench) await(ctx context.Context, c *client.Client, run string) error {
 	}
 }
 
-// time runs a workflow to its end.
+// time runs a workflow to completion and returns the elapsed time.
 func (b *Bench) time(ctx context.Context, c *client.Client, target string, arg any) (run string, took time.Duration, err error) {
 	start := time.Now()
 	if run, err = b.submit(ctx, c, target, arg); err == nil {
@@ -161,7 +163,7 @@ func (b *Bench) time(ctx context.Context, c *client.Client, target string, arg a
 	return run, time.Since(start), err
 }
 
-// percentile is the nearest rank; p is 0 to 1.
+// percentile returns the nearest-rank percentile of sorted, for p between 0 and 1.
 func percentile(sorted []time.Duration, p float64) time.Duration {
 	if len(sorted) == 0 {
 		return 0
@@ -172,7 +174,7 @@ func percentile(sorted []time.Duration, p float64) time.Duration {
 
 func ms(d time.Duration) float64 { return round(float64(d) / float64(time.Millisecond)) }
 
-// round keeps three significant figures, so that the output does not pretend more.
+// round rounds x to three significant digits, to avoid false precision.
 func round(x float64) float64 {
 	if x == 0 {
 		return 0
@@ -181,10 +183,10 @@ func round(x float64) float64 {
 	return math.Round(x*scale) / scale
 }
 
-// ErrNoModule means that the mesh does not serve the module.
+// ErrNoModule indicates that the mesh does not serve Module.
 var ErrNoModule = errors.New("the mesh does not serve the module " + Module)
 
-// Check looks whether the mesh serves the module.
+// Check returns ErrNoModule if the mesh does not serve Module.
 func (b *Bench) Check(ctx context.Context) error {
 	doc, err := b.Clients[0].Manifests(ctx, b.Workspace)
 	if err != nil {

@@ -51,11 +51,12 @@ func TestRound(t *testing.T) {
 	}
 }
 
-// TestBudget merges the stages of two nodes: the first time of each counts, missing ones are stepped over.
+// TestBudget merges the stages of two nodes: the first time of each counts, missing ones are
+// stepped over.
 func TestBudget(t *testing.T) {
 	t.Parallel()
 	since, at := map[string][]time.Duration{}, map[string][]time.Duration{}
-	begin, end := budget([]client.TraceEvent{
+	begin, end := addStageTimes([]client.TraceEvent{
 		{Stage: "committed", Node: "n2", At: 130}, {Stage: "submit_received", Node: "n1", At: 100},
 		{Stage: "committed", Node: "n1", At: 150}, {Stage: "assign_received", Node: "n3", At: 190}, {Stage: "unknown", At: 1},
 	}, since, at)

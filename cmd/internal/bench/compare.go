@@ -17,9 +17,11 @@ import (
 )
 
 const (
-	// compareRounds is how often both versions are measured, in turn, so that what else the machine does meets both.
+	// compareRounds is how often both versions are measured, in turn, so that what else the machine
+	// does meets both.
 	compareRounds = 3
-	// maxSlowdown is the loss that a single round may show by chance. If each round shows more, the command fails.
+	// maxSlowdown is the loss that a single round may show by chance. If each round shows more, the
+	// command fails.
 	maxSlowdown = 1.4
 )
 
@@ -32,19 +34,19 @@ type Comparison struct {
 	Unit     string    `json:"unit"`
 	This     []float64 `json:"this"`
 	Other    []float64 `json:"other"`
-	// Ratios say how many times as fast this version is, by round.
+	// Ratios holds the speedup of this version in each round.
 	Ratios []float64 `json:"ratios"`
 }
 
 // runProgram runs the benchmark of a program.
-func runProgram(ctx context.Context, program string, args []string) ([]Figure, error) {
+func runProgram(ctx context.Context, program string, args []string) ([]Result, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it stops its nodes
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(said.String()))
+		return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
 	}
 	var report Report
 	if err := json.Unmarshal(out, &report); err != nil {
@@ -54,9 +56,9 @@ func runProgram(ctx context.Context, program string, args []string) ([]Figure, e
 }
 
 // addRound adds a round. What only one version can measure is left out.
-func addRound(all []Comparison, here, there []Figure) []Comparison {
+func addRound(all []Comparison, here, there []Result) []Comparison {
 	for _, f := range here {
-		i := slices.IndexFunc(there, func(g Figure) bool { return g.Name == f.Name })
+		i := slices.IndexFunc(there, func(g Result) bool { return g.Name == f.Name })
 		if i < 0 || f.Value <= 0 || there[i].Value <= 0 {
 			continue
 		}
@@ -89,7 +91,8 @@ func ComparisonRows(all []Comparison) [][]string {
 	return rows
 }
 
-// CheckSlower names the workloads that this version does more slowly in each round, by more than chance explains.
+// CheckSlower names the workloads that this version does more slowly in each round, by more than
+// chance explains.
 func CheckSlower(all []Comparison) error {
 	if len(all) == 0 {
 		return errors.New("the two versions have no workload in common")

@@ -11,8 +11,8 @@ func TestComparisonOfVersions(t *testing.T) {
 	var all []Comparison
 	for _, round := range [][2]float64{{20, 100}, {15, 300}, {30, 100}} {
 		all = addRound(all,
-			[]Figure{{Name: "W1", Unit: "ms", Value: round[0]}, {Name: "W3", Unit: "tasks/s", Value: round[1], Higher: true}, {Name: "W9", Value: 1}},
-			[]Figure{{Name: "W1", Unit: "ms", Value: 10}, {Name: "W3", Unit: "tasks/s", Value: 300, Higher: true}})
+			[]Result{{Name: "W1", Unit: "ms", Value: round[0]}, {Name: "W3", Unit: "tasks/s", Value: round[1], Higher: true}, {Name: "W9", Value: 1}},
+			[]Result{{Name: "W1", Unit: "ms", Value: 10}, {Name: "W3", Unit: "tasks/s", Value: 300, Higher: true}})
 	}
 	want := [][]string{
 		{"Workload", "This version", "The other", "Unit", "Times as fast"},

@@ -14,10 +14,10 @@ type Report struct {
 	Version  string          `json:"version"`
 	Nodes    int             `json:"nodes"`
 	Slots    int             `json:"slots"`
-	StartMS  float64         `json:"startMs,omitempty"` // until the first node answers
+	StartMS  float64         `json:"startMs,omitempty"` // until the first node responds
 	ReadyMS  float64         `json:"readyMs,omitempty"` // until all serve the module
 	Baseline Baseline        `json:"baseline"`
-	Figures  []Figure        `json:"workloads"`
+	Figures  []Result        `json:"workloads"`
 	Idle     *Memory         `json:"memoryIdle,omitempty"`
 	After    *Memory         `json:"memoryAfter,omitempty"`
 	Stages   []Stage         `json:"trace,omitempty"`

@@ -85,7 +85,7 @@ func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, r
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "w6") }) {
 		beside, stop, err := o.start(ctx, dir, &Report{})
-		defer func() { _ = stop() }() // an error of it changes nothing that was measured
+		defer func() { _ = stop() }() // an error here does not affect the results
 		if err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, r
 	return o.measure(ctx, b, names, report)
 }
 
-// start starts a mesh to measure; stop is to be called in any case.
+// start starts a mesh to benchmark. The caller must call stop even if start fails.
 func (o *Runner) start(ctx context.Context, dir string, report *Report) (b *Bench, stop func() error, err error) {
 	slots := (totalSlots + o.Nodes - 1) / max(o.Nodes, 1)
 	report.Slots = slots * o.Nodes
@@ -111,7 +111,7 @@ func (o *Runner) start(ctx context.Context, dir string, report *Report) (b *Benc
 		defer cancel()
 		return mesh.Stop(stopping, false)
 	}
-	if err := mesh.Answering(ctx, readyTimeout); err != nil {
+	if err := mesh.WaitHealthy(ctx, readyTimeout); err != nil {
 		return nil, stop, err
 	}
 	report.StartMS = float64(time.Since(start).Milliseconds())

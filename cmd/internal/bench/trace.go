@@ -9,13 +9,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// stages of a child call, in their order.
+// stages lists the stages of a child call in order.
 var stages = []string{"submit_received", "request_queued", "batch_started", "proposed", "committed", "assign_sent",
 	"assign_received", "execute_written", "body_result", "result_queued", "result_proposed", "result_committed",
 	"outcome_sent", "outcome_delivered"}
 
-// Stage is one row of the budget of a child call: the median time from the stage before it, and from the
-// beginning.
+// Stage is one row in the latency breakdown of a child call: the median time since the previous
+// stage and since the start.
 type Stage struct {
 	Name     string  `json:"stage"`
 	SinceMS  float64 `json:"sinceMs"`
@@ -23,9 +23,10 @@ type Stage struct {
 	Measured int     `json:"measured"`
 }
 
-// Trace runs a chain and returns where the time of its calls went, by what the nodes remember.
+// Trace runs a chain and returns the latency breakdown of its calls, from the trace events that the
+// nodes recorded.
 func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
-	b.say("trace: %d calls in a row", chainLength)
+	b.logf("trace: %d calls in a row", chainLength)
 	run, _, err := b.time(ctx, b.Clients[0], "chain", chainLength)
 	if err != nil {
 		return nil, err
@@ -38,7 +39,7 @@ func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 		if err != nil {
 			return nil, err
 		}
-		begin, end := budget(events, since, at)
+		begin, end := addStageTimes(events, since, at)
 		if ended != 0 && begin != 0 {
 			turns = append(turns, time.Duration(begin-ended))
 		}
@@ -60,10 +61,10 @@ func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 	return out, nil
 }
 
-// nextCall is the time that the calling body takes from a result to its next call.
+// nextCall names the stage between the caller receiving a result and making its next call.
 const nextCall = "next_call"
 
-// events gathers what all nodes know of an execution.
+// events collects the trace events of an execution from all nodes.
 func (b *Bench) events(ctx context.Context, execution string) ([]client.TraceEvent, error) {
 	var events []client.TraceEvent
 	for _, c := range b.Clients {
@@ -76,9 +77,9 @@ func (b *Bench) events(ctx context.Context, execution string) ([]client.TraceEve
 	return events, nil
 }
 
-// budget adds one execution's times and returns its first and last. A stage that several nodes noted counts
-// once, at its first time.
-func budget(events []client.TraceEvent, since, at map[string][]time.Duration) (begin, last int64) {
+// addStageTimes adds the stage times of one execution to since and at, and returns its first and
+// last timestamps. A stage recorded by several nodes counts once, at its earliest time.
+func addStageTimes(events []client.TraceEvent, since, at map[string][]time.Duration) (begin, last int64) {
 	first := map[string]int64{}
 	for _, e := range events {
 		if t, ok := first[e.Stage]; !ok || e.At < t {

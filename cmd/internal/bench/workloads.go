@@ -17,97 +17,98 @@ const (
 	streamed              = 50_000
 )
 
-// hello is W1: one run is a workflow that calls a task and uses its result, from the submission until the
-// client has the result, one after the other.
-func (b *Bench) hello(ctx context.Context) (Figure, error) {
-	b.say("W1: %d runs to warm up, %d measured", helloWarm, helloRuns)
+// hello runs W1: sequential runs of a workflow that calls a task and uses its result, each timed
+// from submission until the client has the result.
+func (b *Bench) hello(ctx context.Context) (Result, error) {
+	b.logf("W1: %d runs to warm up, %d measured", helloWarm, helloRuns)
 	var took []time.Duration
 	for i := range helloWarm + helloRuns {
 		_, d, err := b.time(ctx, b.Clients[0], "hello", "Joe")
 		if err != nil {
-			return Figure{}, err
+			return Result{}, err
 		}
 		if i >= helloWarm {
 			took = append(took, d)
 		}
 	}
 	slices.Sort(took)
-	return Figure{Name: "W1 hello", What: "a run of two executions, submission to result", Unit: "ms", Count: len(took),
+	return Result{Name: "W1 hello", What: "a run of two executions, submission to result", Unit: "ms", Count: len(took),
 		Value: ms(percentile(took, 0.5)), P50: ms(percentile(took, 0.5)), P90: ms(percentile(took, 0.9)), P99: ms(percentile(took, 0.99))}, nil
 }
 
-// chain is W2: a workflow calls a task many times, each call awaited. Reused: all in one process.
-func (b *Bench) chain(ctx context.Context, reused bool) (Figure, error) {
+// chain runs W2: a workflow calls a task many times and awaits each call. If reused is set, all
+// calls run in one process.
+func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
 	title, what, target := "W2 chain", "a call from one body to another, awaited", "chain"
 	if reused {
 		title, what, target = "W2 reused", "the same with reuse_process=True", "chain_reused"
 	}
-	b.say("%s: %d times %d calls in a row", title, chainRuns, chainLength)
+	b.logf("%s: %d times %d calls in a row", title, chainRuns, chainLength)
 	if _, _, err := b.time(ctx, b.Clients[0], target, 10); err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
 	var took []time.Duration
 	for range chainRuns {
 		_, d, err := b.time(ctx, b.Clients[0], target, chainLength)
 		if err != nil {
-			return Figure{}, err
+			return Result{}, err
 		}
 		took = append(took, d/chainLength)
 	}
 	slices.Sort(took)
-	return Figure{Name: title, What: what, Unit: "ms/task",
+	return Result{Name: title, What: what, Unit: "ms/task",
 		Count: chainRuns * chainLength, Value: ms(percentile(took, 0.5))}, nil
 }
 
-// fanOut is W3: a workflow submits many tasks and gathers their results.
-func (b *Bench) fanOut(ctx context.Context, title, target string, n int) (Figure, error) {
-	b.say("%s: %d tasks from one workflow", title, n)
+// fanOut runs W3: a workflow submits many tasks and gathers their results.
+func (b *Bench) fanOut(ctx context.Context, title, target string, n int) (Result, error) {
+	b.logf("%s: %d tasks from one workflow", title, n)
 	if _, _, err := b.time(ctx, b.Clients[0], target, 100); err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
 	_, d, err := b.time(ctx, b.Clients[0], target, n)
 	if err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
 	what := fmt.Sprintf("%d tasks submitted by one workflow and gathered", n)
 	if target != "fan_out" {
 		what += ", with reuse_process=True"
 	}
-	return Figure{Name: title, What: what, Unit: "tasks/s",
+	return Result{Name: title, What: what, Unit: "tasks/s",
 		Count: n, Value: round(float64(n) / d.Seconds()), Higher: true}, nil
 }
 
-// items is W7: a workflow maps a task over many items that take next to no time.
-func (b *Bench) items(ctx context.Context) (Figure, error) {
-	b.say("W7: task.map of %d items", mapped)
+// items runs W7: a workflow maps a task over many items that take almost no time.
+func (b *Bench) items(ctx context.Context) (Result, error) {
+	b.logf("W7: task.map of %d items", mapped)
 	if _, _, err := b.time(ctx, b.Clients[0], "many", 1000); err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
 	_, d, err := b.time(ctx, b.Clients[0], "many", mapped)
 	if err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
-	return Figure{Name: "W7 map", What: fmt.Sprintf("task.map of %d items that take next to no time", mapped), Unit: "items/s",
+	return Result{Name: "W7 map", What: fmt.Sprintf("task.map of %d items that take next to no time", mapped), Unit: "items/s",
 		Count: mapped, Value: round(mapped / d.Seconds()), Higher: true}, nil
 }
 
-// stream is W8: a task hands over small items while it runs, and another one reads them.
-func (b *Bench) stream(ctx context.Context) (Figure, error) {
-	b.say("W8: a stream of %d items", streamed)
+// stream runs W8: one task streams small items while another reads them.
+func (b *Bench) stream(ctx context.Context) (Result, error) {
+	b.logf("W8: a stream of %d items", streamed)
 	if _, _, err := b.time(ctx, b.Clients[0], "streamed", 1000); err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
 	_, d, err := b.time(ctx, b.Clients[0], "streamed", streamed)
 	if err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
-	return Figure{Name: "W8 stream", What: fmt.Sprintf("%d small items from one task to another", streamed), Unit: "items/s",
+	return Result{Name: "W8 stream", What: fmt.Sprintf("%d small items from one task to another", streamed), Unit: "items/s",
 		Count: streamed, Value: round(streamed / d.Seconds()), Higher: true}, nil
 }
 
-// burst is W4: many runs at once, submitted through all nodes, until all are done.
-func (b *Bench) burst(ctx context.Context) (Figure, error) {
-	b.say("W4: %d runs at once", burstRuns)
+// burst runs W4: it submits many runs concurrently through all nodes and waits for all of them.
+func (b *Bench) burst(ctx context.Context) (Result, error) {
+	b.logf("W4: %d runs at once", burstRuns)
 	runs := make([]string, burstRuns)
 	start := time.Now()
 	err := each(ctx, burstRuns, func(ctx context.Context, i int) (err error) {
@@ -119,15 +120,15 @@ func (b *Bench) burst(ctx context.Context) (Figure, error) {
 		err = each(ctx, burstRuns, func(ctx context.Context, i int) error { return b.await(ctx, b.client(i), runs[i]) })
 	}
 	if err != nil {
-		return Figure{}, err
+		return Result{}, err
 	}
 	d := time.Since(start)
-	b.say("W4: submitted after %s, done after %s", submitted.Round(time.Millisecond), d.Round(time.Millisecond))
-	return Figure{Name: "W4 burst", What: fmt.Sprintf("%d runs of two executions at once, until all are done", burstRuns), Unit: "runs/s",
+	b.logf("W4: submitted after %s, done after %s", submitted.Round(time.Millisecond), d.Round(time.Millisecond))
+	return Result{Name: "W4 burst", What: fmt.Sprintf("%d runs of two executions at once, until all are done", burstRuns), Unit: "runs/s",
 		Count: burstRuns, Value: round(burstRuns / d.Seconds()), Higher: true}, nil
 }
 
-// each calls f for 0 to n-1, several at once, and gives the first error.
+// each calls f concurrently for 0 through n-1 and returns the first error.
 func each(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// checkBodies: no execution has run twice, no execution that links to another has run, and no step has run more often than it has attempts.
+// checkBodies checks that no execution ran twice, that no execution linked to another one ran, and
+// that no step ran more often than it has attempts.
 func checkBodies(h *History, f *finding) {
 	starts := map[string][]Event{}
 	for _, e := range h.Effects {
 		if e.Event == "start" {
-			f.look()
+			f.countFact()
 			starts[e.Execution] = append(starts[e.Execution], e)
 		}
 	}
@@ -37,9 +38,9 @@ func checkBodies(h *History, f *finding) {
 	}
 }
 
-// body is the time in which the process of an execution was seen.
+// body is the interval during which the process of an execution was observed.
 type body struct {
-	begin, end int64 // end is 0 when it was not seen to end
+	begin, end int64 // end is 0 if no end was observed
 }
 
 func (h *History) bodies() map[string]body {
@@ -59,8 +60,8 @@ func (h *History) bodies() map[string]body {
 	return out
 }
 
-// checkAttempts: attempts are numbered without gaps, within the limit, not before their time, and never after a value,
-// a link or a cancellation, re-runs excepted.
+// checkAttempts checks that attempts are numbered without gaps, stay within the limit, do not start
+// early, and never follow a value, a link or a cancellation, except for re-runs.
 func checkAttempts(h *History, f *finding) {
 	reruns := map[string]int{}
 	for _, op := range h.Ops {
@@ -77,11 +78,11 @@ func checkAttempts(h *History, f *finding) {
 	}
 	bodies := h.bodies()
 	for _, step := range slices.Sorted(maps.Keys(steps)) {
-		f.look()
-		attempts, unasked := steps[step], 0
+		f.countFact()
+		attempts, unexpected := steps[step], 0
 		for n := 1; n <= len(attempts); n++ {
-			e, there := attempts[n]
-			if !there {
+			e, exists := attempts[n]
+			if !exists {
 				f.problem("step %s has %d attempts and none with number %d", step, len(attempts), n)
 				break
 			}
@@ -90,18 +91,18 @@ func checkAttempts(h *History, f *finding) {
 				continue
 			}
 			if e.Status == "value" || e.Status == "cancelled" || e.Link != "" {
-				unasked++
+				unexpected++
 			}
-			if e.goesOn() {
-				e.Backoff = 0 // that is for failures
+			if e.continues() {
+				e.Backoff = 0 // backoff applies only to failures
 			}
 			a, b := bodies[e.Execution], bodies[next.Execution]
 			if a.end != 0 && b.begin != 0 && b.begin < a.end+e.Backoff*1e6 && reruns[step] == 0 {
 				f.problem("%s began %d ms after the end of %s, the backoff is %d ms", next.Execution, (b.begin-a.end)/1e6, e.Execution, e.Backoff)
 			}
 		}
-		if unasked > reruns[step] {
-			f.problem("step %s was tried again %d times after a value, a link or a cancellation, and run again %d times", step, unasked, reruns[step])
+		if unexpected > reruns[step] {
+			f.problem("step %s was tried again %d times after a value, a link or a cancellation, and run again %d times", step, unexpected, reruns[step])
 		}
 	}
 }

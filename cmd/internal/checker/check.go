@@ -2,37 +2,37 @@ package checker
 
 import "fmt"
 
-// Status says what a history shows of a promise.
+// Status is the outcome of checking an invariant against a history.
 type Status string
 
-// The statuses.
+// Possible values of Status.
 const (
 	Kept       Status = "ok"
 	Violated   Status = "violated"
 	NotChecked Status = "not checked"
 )
 
-// Verdict on one promise.
+// Verdict is the result of checking one invariant.
 type Verdict struct {
 	Invariant, Promise string
 	Status             Status
-	// Looked is the number of facts that were looked at.
+	// Looked is the number of facts checked.
 	Looked int
-	// Problems are sentences; at most maxProblems of Found.
+	// Problems describes at most maxProblems of the Found violations.
 	Problems []string
 	Found    int
 }
 
 const maxProblems = 20
 
-// finding collects what a check sees.
+// finding accumulates the results of one check.
 type finding struct {
-	looked   int
+	checked  int
 	found    int
 	problems []string
 }
 
-func (f *finding) look() { f.looked++ }
+func (f *finding) countFact() { f.checked++ }
 
 func (f *finding) problem(format string, args ...any) {
 	f.found++
@@ -41,7 +41,7 @@ func (f *finding) problem(format string, args ...any) {
 	}
 }
 
-// checks lists the promises with their checks.
+// checks lists the invariants and the functions that check them.
 var checks = []struct {
 	invariant, promise string
 	check              func(*History, *finding)
@@ -61,14 +61,14 @@ var checks = []struct {
 	{"I14", "replicas of one index are equal", checkDigestsAndFinals}, // results.go
 }
 
-// Check decides all promises.
+// Check checks all invariants against h.
 func Check(h *History) []Verdict {
 	var out []Verdict
 	for _, c := range checks {
 		f := &finding{}
 		c.check(h, f)
-		v := Verdict{Invariant: c.invariant, Promise: c.promise, Status: Kept, Looked: f.looked, Problems: f.problems, Found: f.found}
-		if f.looked == 0 {
+		v := Verdict{Invariant: c.invariant, Promise: c.promise, Status: Kept, Looked: f.checked, Problems: f.problems, Found: f.found}
+		if f.checked == 0 {
 			v.Status = NotChecked
 		}
 		if f.found > 0 {

@@ -25,7 +25,8 @@ func TestACleanHistory(t *testing.T) {
 	}
 }
 
-// A checker that cannot fail is not trusted: each promise has a history that breaks it, and only it.
+// A checker that cannot fail is not trusted: each promise has a history that breaks it, and only
+// it.
 func TestViolatingHistories(t *testing.T) {
 	t.Parallel()
 	dirs, err := os.ReadDir("testdata")
@@ -94,8 +95,8 @@ func TestAnUnansweredCancelMayTakeEffectAtAnyTime(t *testing.T) {
 	}
 	f := &finding{}
 	checkLinearizable(h, f)
-	if f.looked == 0 || f.found != 0 {
-		t.Errorf("looked %d, problems %v", f.looked, f.problems)
+	if f.checked == 0 || f.found != 0 {
+		t.Errorf("looked %d, problems %v", f.checked, f.problems)
 	}
 }
 
@@ -141,7 +142,7 @@ func TestRetriedOutcomes(t *testing.T) {
 		for i, check := range []func(*History, *finding){checkResults, checkHandles} {
 			f := &finding{}
 			check(h, f)
-			if f.looked == 0 || (f.found > 0) != c.broken {
+			if f.checked == 0 || (f.found > 0) != c.broken {
 				t.Errorf("%s, check %d: %v", name, i, f.problems)
 			}
 		}

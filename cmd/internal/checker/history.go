@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// Event is one line of a history; which fields are set depends on Type (see the package comment).
+// Event is one line of a history. Which fields are set depends on Type; see the package comment.
 type Event struct {
 	Type  string `json:"type"`
 	Event string `json:"event,omitempty"`
@@ -51,7 +51,7 @@ type Event struct {
 	Digest  string `json:"digest,omitempty"`
 }
 
-// The types of events.
+// Event types.
 const (
 	TypeOp      = "op"
 	TypeEffect  = "effect"
@@ -61,13 +61,13 @@ const (
 	TypeNemesis = "nemesis"
 )
 
-// Operation is a client's operation from its begin to its end.
+// Operation is a client operation, from invocation to completion.
 type Operation struct {
-	Event       // as at the end; phase is ok, fail or info
+	Event       // the completion; phase is ok, fail or info
 	Begin int64 // when it was invoked; Event.At is when it ended
 }
 
-// History is all that was recorded.
+// History holds all recorded events, grouped by type.
 type History struct {
 	Ops     []Operation
 	Effects []Event
@@ -76,10 +76,10 @@ type History struct {
 	Digests []Event
 }
 
-// never is the end of an operation of which it is not known when it happened, or whether it did.
+// never is the end time of an operation that may have taken effect at any time, or not at all.
 const never = int64(1) << 62
 
-// Load reads the files, and all *.jsonl files below the directories.
+// Load reads a history from the given files and from all *.jsonl files under the given directories.
 func Load(paths ...string) (*History, error) {
 	var events []Event
 	for _, path := range paths {
@@ -109,7 +109,7 @@ func Load(paths ...string) (*History, error) {
 	return New(events)
 }
 
-// Read reads JSON lines.
+// Read reads events from JSON lines.
 func Read(r io.Reader) ([]Event, error) {
 	var events []Event
 	lines := bufio.NewScanner(r)
@@ -127,7 +127,7 @@ func Read(r io.Reader) ([]Event, error) {
 	return events, lines.Err()
 }
 
-// New sorts events into a history.
+// New builds a history from events in any order.
 func New(events []Event) (*History, error) {
 	h := &History{}
 	begun := map[int64]Event{}
@@ -182,21 +182,22 @@ func (h *History) op(begun map[int64]Event, e Event) error {
 	return nil
 }
 
-// stepOf cuts the attempt off an execution's id.
+// stepOf returns the step ID of an execution ID.
 func stepOf(execution string) string {
 	i := strings.LastIndexByte(execution, ':')
 	return execution[:max(i, 0)]
 }
 
-// runOf cuts the run out of a step's or an execution's id.
+// runOf returns the run ID of a step ID or execution ID.
 func runOf(id string) string {
 	run, _, _ := strings.Cut(id, ":")
 	return run
 }
 
-// followed gives the execution whose outcome a caller gets: after a failure that of the next attempt, after a link that of the linked execution. If
-// links form a ring, it gives one of them.
-func (h *History) followed() func(execution string) string {
+// resolver returns a function that maps an execution to the one whose outcome its caller receives,
+// following retries and links. If the links form a cycle, the function returns an execution in the
+// cycle.
+func (h *History) resolver() func(execution string) string {
 	next := map[string]string{}
 	for _, e := range h.Finals {
 		switch {
@@ -217,7 +218,7 @@ func (h *History) followed() func(execution string) string {
 	}
 }
 
-// attemptOf is the number at the end of an execution's id.
+// attemptOf returns the attempt number of an execution ID.
 func attemptOf(execution string) int {
 	n := 0
 	for _, c := range execution[strings.LastIndexByte(execution, ':')+1:] {

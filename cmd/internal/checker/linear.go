@@ -10,15 +10,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// runState is a run as its readers see it.
+// runState is the state of a run as seen by its readers.
 type runState struct {
 	exists bool
-	// ended: it has a result. What it is becomes known with the first read; until then outcome is empty.
+	// ended is set once the run has a result. outcome is empty until the first read reveals it.
 	ended   bool
 	outcome outcome
 }
 
-// runModel is one run: submit makes it, it ends at some time by itself or by a cancellation, and stays as it ended.
+// runModel models one run: submit creates it, it ends at some point by itself or by cancellation,
+// and its outcome never changes afterward.
 var runModel = porcupine.Model{
 	Init: func() any { return runState{} },
 	Step: func(s, in, _ any) (bool, any) { return stepRun(s.(runState), in.(Operation)) },
@@ -51,13 +52,14 @@ func stepRun(s runState, op Operation) (bool, runState) {
 	}
 }
 
-// checkLinearizable partitions by run and asks porcupine; stale reads only have to be monotonic for each client.
+// checkLinearizable partitions the operations by run and checks each partition with porcupine.
+// Stale reads only need to be monotonic per client.
 func checkLinearizable(h *History, f *finding) {
 	runs := map[string][]porcupine.Operation{}
 	reran, submitted := map[string]bool{}, map[string]bool{}
 	for _, op := range h.Ops {
 		if op.Op == "rerun" && strings.HasSuffix(op.Step, ":1") {
-			reran[runOf(op.Step)] = true // the run's outcome changes: not this model
+			reran[runOf(op.Step)] = true // the model does not cover changing outcomes
 		}
 		if op.Op == "submit" && op.Phase == "ok" {
 			submitted[op.Run] = true
@@ -77,18 +79,18 @@ func checkLinearizable(h *History, f *finding) {
 		if reran[run] || !submitted[run] {
 			continue
 		}
-		f.look()
-		switch porcupine.CheckOperationsTimeout(runModel, once(runs[run]), 20*time.Second) {
+		f.countFact()
+		switch porcupine.CheckOperationsTimeout(runModel, dropLateSubmits(runs[run]), 20*time.Second) {
 		case porcupine.Illegal:
 			f.problem("the reads of run %s fit no order of what happened", run)
 		case porcupine.Unknown:
 			f.problem("the reads of run %s could not be decided within 20 s", run)
 		}
 	}
-	h.monotonic(f)
+	h.checkMonotonicReads(f)
 }
 
-// relevant tells whether an operation says something about the order: reads that failed say nothing, but for not_found.
+// relevant reports whether op constrains the order. Failed reads do not, except for not_found.
 func relevant(op Operation) bool {
 	switch op.Op {
 	case "submit":
@@ -101,8 +103,9 @@ func relevant(op Operation) bool {
 	return false
 }
 
-// once leaves of several acknowledgements of one run (one key, or repeats) those that can have made it.
-func once(ops []porcupine.Operation) []porcupine.Operation {
+// dropLateSubmits filters multiple acknowledged submissions of one run (with the same key, or
+// retried), keeping only those that could have created it.
+func dropLateSubmits(ops []porcupine.Operation) []porcupine.Operation {
 	first := never
 	for _, op := range ops {
 		if op.Input.(Operation).Op == "submit" {
@@ -114,8 +117,9 @@ func once(ops []porcupine.Operation) []porcupine.Operation {
 	})
 }
 
-// monotonic: what a client reads never goes back behind what it had read before it asked.
-func (h *History) monotonic(f *finding) {
+// checkMonotonicReads checks that no read is older than one that the same client completed before
+// starting it.
+func (h *History) checkMonotonicReads(f *finding) {
 	reads := map[string][]Operation{}
 	for _, op := range h.Ops {
 		if op.Phase == "ok" && op.Index != 0 && op.Client != "" {
@@ -128,7 +132,7 @@ func (h *History) monotonic(f *finding) {
 		slices.SortFunc(reads[client], func(a, b Operation) int { return cmp.Compare(a.Begin, b.Begin) })
 		var newest Operation
 		for _, op := range reads[client] {
-			f.look()
+			f.countFact()
 			for ; len(byEnd) > 0 && byEnd[0].At < op.Begin; byEnd = byEnd[1:] {
 				if byEnd[0].Index > newest.Index {
 					newest = byEnd[0]

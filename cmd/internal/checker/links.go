@@ -1,12 +1,12 @@
 package checker
 
-// goesOn tells whether the execution ended in favour of the next attempt, without having failed.
-func (e Event) goesOn() bool { return e.Status == "suspended" || e.Status == "recurred" }
+// continues reports whether the execution ended without failing, to continue in its next attempt.
+func (e Event) continues() bool { return e.Status == "suspended" || e.Status == "recurred" }
 
-// checkLinks: an execution that has the outcome of another leads to one that exists, that is an equal call, and at the end
-// of the way to one that is no link.
+// checkLinks checks that every linked execution points to an existing execution of an equal call,
+// and that each chain of links ends at an execution that is not a link.
 func checkLinks(h *History, f *finding) {
-	followed := h.followed()
+	resolve := h.resolver()
 	for _, finals := range h.finalsByNode() {
 		byID := map[string]Event{}
 		for _, e := range finals {
@@ -17,7 +17,7 @@ func checkLinks(h *History, f *finding) {
 			if !linked && e.Link == "" {
 				continue
 			}
-			f.look()
+			f.countFact()
 			to, known := byID[e.Link]
 			switch {
 			case !linked || e.Link == "":
@@ -26,7 +26,7 @@ func checkLinks(h *History, f *finding) {
 				f.problem("%s is %s, and %s does not exist on %s", e.Execution, e.Status, e.Link, e.Node)
 			case to.Call != e.Call:
 				f.problem("%s is %s as %s, which is another call: %s instead of %s", e.Execution, e.Status, e.Link, to.Call, e.Call)
-			case byID[followed(e.Execution)].Link != "":
+			case byID[resolve(e.Execution)].Link != "":
 				f.problem("%s is %s, and the links from it lead in a ring", e.Execution, e.Status)
 			}
 		}

@@ -1,23 +1,24 @@
 package checker
 
-// outcome is a result as far as it is compared.
+// outcome holds the parts of a result that are compared.
 type outcome struct{ status, value string }
 
 func (e Event) outcome() outcome { return outcome{e.Status, e.Value} }
 
-// unfinished is the status of a run that has no result yet, as a read says it.
+// unfinished is the status that a read returns for a run without a result.
 const unfinished = "unfinished"
 
-// withoutBody are the results that an execution may have without having run on a node.
+// withoutBody is the set of statuses that an execution can have without having run on a node.
 var withoutBody = map[string]bool{"cancelled": true, "cached": true, "deferred": true, "spawned": true}
 
-// checkResults: one result per execution, in the stream, on all nodes and for all readers, ever.
+// checkResults checks that each execution only ever has one result: in the committed stream, on all
+// nodes and for all readers.
 func checkResults(h *History, f *finding) {
 	results, assigned := map[string]outcome{}, map[string]bool{}
 	for _, e := range h.Commits {
 		switch e.Event {
 		case "assigned":
-			f.look()
+			f.countFact()
 			if assigned[e.Execution] {
 				f.problem("%s is assigned a second time at index %d", e.Execution, e.Index)
 			}
@@ -26,7 +27,7 @@ func checkResults(h *History, f *finding) {
 			}
 			assigned[e.Execution] = true
 		case "result":
-			f.look()
+			f.countFact()
 			if was, ended := results[e.Execution]; ended && was != e.outcome() {
 				f.problem("%s has the result %v, and %v at index %d", e.Execution, was, e.outcome(), e.Index)
 			}
@@ -37,22 +38,22 @@ func checkResults(h *History, f *finding) {
 		}
 	}
 	for _, e := range h.Finals {
-		f.look()
+		f.countFact()
 		if was, known := results[e.Execution]; known && was != e.outcome() {
 			f.problem("%s ended as %v and is %v on %s", e.Execution, was, e.outcome(), e.Node)
 		}
 		results[e.Execution] = e.outcome()
 	}
-	followed := h.followed()
+	resolve := h.resolver()
 	for _, op := range h.Ops {
 		if op.Phase != "ok" || op.Op != "result" && op.Op != "get" || op.Status == unfinished || op.Status == "" {
 			continue
 		}
 		execution := op.Execution
 		if execution == "" {
-			execution = followed(op.Run + ":1:1")
+			execution = resolve(op.Run + ":1:1")
 		}
-		f.look()
+		f.countFact()
 		if was, known := results[execution]; known && was != op.outcome() {
 			f.problem("%s ended as %v, %s showed %v (operation %d)", execution, was, op.Node, op.outcome(), op.ID)
 		}
@@ -60,17 +61,17 @@ func checkResults(h *History, f *finding) {
 	}
 }
 
-// checkEnds: at rest nothing is without a result.
+// checkEnds checks that every execution has a result once the mesh is quiescent.
 func checkEnds(h *History, f *finding) {
 	for _, e := range h.Finals {
-		f.look()
+		f.countFact()
 		if e.Status == "" {
 			f.problem("%s has no result on %s", e.Execution, e.Node)
 		}
 	}
 }
 
-// checkHandles: the result that an execution got from a child is the child's result.
+// checkHandles checks that the result an execution read from a child is that child's result.
 func checkHandles(h *History, f *finding) {
 	final := map[string]outcome{}
 	parent, byID := map[string]string{}, map[string]Event{}
@@ -78,13 +79,13 @@ func checkHandles(h *History, f *finding) {
 		byID[e.Execution] = e
 		final[e.Execution], parent[e.Execution] = e.outcome(), e.Parent
 	}
-	followed := h.followed()
+	resolve := h.resolver()
 	for _, e := range h.Effects {
 		if e.Event != "read" {
 			continue
 		}
-		f.look()
-		if was, known := final[followed(e.Child)]; known && was != e.outcome() {
+		f.countFact()
+		if was, known := final[resolve(e.Child)]; known && was != e.outcome() {
 			f.problem("%s read %v from %s, which ended as %v", e.Execution, e.outcome(), e.Child, was)
 		}
 	}
@@ -92,7 +93,7 @@ func checkHandles(h *History, f *finding) {
 		if e.Parent == "" {
 			continue
 		}
-		f.look()
+		f.countFact()
 		if call, known := byID[e.Parent]; known && runOf(e.Parent) != runOf(e.Execution) &&
 			(call.Status != "spawned" || stepOf(call.Link) != stepOf(e.Execution)) {
 			f.problem("%s has a parent in another run, %s, which did not become it", e.Execution, e.Parent)
@@ -103,12 +104,13 @@ func checkHandles(h *History, f *finding) {
 	}
 }
 
-// checkDigestsAndFinals: equal digests at equal indexes, and the same final state everywhere.
+// checkDigestsAndFinals checks that digests at the same index are equal and that all nodes have the
+// same final state.
 func checkDigestsAndFinals(h *History, f *finding) {
 	type seen struct{ node, digest string }
 	at := map[uint64]seen{}
 	for _, e := range h.Digests {
-		f.look()
+		f.countFact()
 		if was, known := at[e.Index]; known && was.digest != e.Digest {
 			f.problem("at index %d the digest is %s on %s and %s on %s", e.Index, was.digest, was.node, e.Digest, e.Node)
 		}
@@ -123,7 +125,7 @@ func checkDigestsAndFinals(h *History, f *finding) {
 		count[e.Execution]++
 	}
 	for id, n := range count {
-		f.look()
+		f.countFact()
 		if n != len(byNode) {
 			f.problem("%s is on %d of %d nodes", id, n, len(byNode))
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// finalsByNode gives the final state of each node.
+// finalsByNode returns the final state of each node.
 func (h *History) finalsByNode() map[string][]Event {
 	out := map[string][]Event{}
 	for _, e := range h.Finals {
@@ -15,7 +15,7 @@ func (h *History) finalsByNode() map[string][]Event {
 	return out
 }
 
-// checkAcknowledged: each run that was acknowledged is in the final state of every node.
+// checkAcknowledged checks that every acknowledged run is in the final state of every node.
 func checkAcknowledged(h *History, f *finding) {
 	for node, finals := range h.finalsByNode() {
 		runs := map[string]bool{}
@@ -26,7 +26,7 @@ func checkAcknowledged(h *History, f *finding) {
 			if op.Op != "submit" || op.Phase != "ok" {
 				continue
 			}
-			f.look()
+			f.countFact()
 			if !runs[op.Run] {
 				f.problem("run %s was acknowledged by %s (operation %d) and is not on %s", op.Run, op.Node, op.ID, node)
 			}
@@ -34,8 +34,8 @@ func checkAcknowledged(h *History, f *finding) {
 	}
 }
 
-// checkCauses: each run comes from a submission or from the call of a workflow, each child from its parent, each further
-// attempt from a re-run, a retry, a suspension or a recurrence.
+// checkCauses checks that every run comes from a submission or a workflow call, every child from
+// its parent, and every later attempt from a re-run, retry, suspension or recurrence.
 func checkCauses(h *History, f *finding) {
 	acknowledged, open := map[string]bool{}, 0
 	reruns := map[string]int{}
@@ -54,12 +54,12 @@ func checkCauses(h *History, f *finding) {
 		known, unknown, called, continued := map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]int{}
 		for _, e := range finals {
 			known[e.Execution] = true
-			if e.goesOn() {
+			if e.continues() {
 				continued[stepOf(e.Execution)]++
 			}
 		}
 		for _, e := range finals {
-			f.look()
+			f.countFact()
 			called[runOf(e.Execution)] = called[runOf(e.Execution)] || e.Parent != "" && runOf(e.Parent) != runOf(e.Execution)
 			if submits && !acknowledged[runOf(e.Execution)] {
 				unknown[runOf(e.Execution)] = true
@@ -81,7 +81,8 @@ func checkCauses(h *History, f *finding) {
 	}
 }
 
-// checkKeys: all acknowledged submissions with one key within 24 h name one run, whichever is the first of them.
+// checkKeys checks that all acknowledged submissions with the same idempotency key within 24 h
+// return the same run, regardless of which came first.
 func checkKeys(h *History, f *finding) {
 	const day = 24 * 60 * 60 * int64(1e9)
 	type first struct {
@@ -93,7 +94,7 @@ func checkKeys(h *History, f *finding) {
 		if op.Op != "submit" || op.Key == "" || op.Phase != "ok" {
 			continue
 		}
-		f.look()
+		f.countFact()
 		k, known := keys[op.Key]
 		if !known || op.Begin-k.at > day {
 			keys[op.Key] = first{op.Run, op.Begin}
@@ -103,7 +104,7 @@ func checkKeys(h *History, f *finding) {
 			f.problem("key %q gave run %s, and run %s to operation %d", op.Key, k.run, op.Run, op.ID)
 		}
 	}
-	// A submission in doubt must not have made a run of its own beside the one that its key names.
+	// A submission in doubt must not have created a second run for its key.
 	made := map[string]map[string]bool{}
 	keyOf := map[string]string{}
 	for _, op := range h.Ops {
@@ -120,7 +121,7 @@ func checkKeys(h *History, f *finding) {
 		}
 	}
 	for key, runs := range made {
-		f.look()
+		f.countFact()
 		if len(runs) > 1 && keys[key].at+day > 0 {
 			f.problem("key %q made %d runs: %v", key, len(runs), slices.Sorted(maps.Keys(runs)))
 		}

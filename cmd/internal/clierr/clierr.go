@@ -27,7 +27,8 @@ func (e *HintError) Error() string { return e.Err.Error() }
 
 func (e *HintError) Unwrap() error { return e.Err }
 
-// Message is an error for people: a refusal of a node without its code, which is for programs, and a failed request without its layers.
+// Message is an error for people: a refusal of a node without its code, which is for programs, and
+// a failed request without its layers.
 func Message(err error) string {
 	text := err.Error()
 	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" && (refused.Message != "" || len(refused.Details) == 0) {
@@ -51,7 +52,7 @@ func WithHint(err error, hint string) error { return &HintError{err, hint} }
 // Failed marks err as the failure of an operation that was attempted, which has exit status 1.
 func Failed(err error) error { return OutcomeError{err} }
 
-// AlreadyExists tells whether a schedule was refused because it is there already.
+// AlreadyExists reports whether a schedule was refused because it is there already.
 func AlreadyExists(err error) bool {
 	var refused *client.Error
 	return errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`)

@@ -59,7 +59,7 @@ func TestFlags(t *testing.T) {
 	set.Int("limit", 50, strings.Repeat("a description that wraps ", 9))
 	set.BoolP("follow", "f", false, "keep printing")
 	set.String("name", "this-host", "the `NAME`")
-	flaghint.Former(set, "max", "limit")
+	flaghint.Alias(set, "max", "limit")
 	want := Facts{"--limit": "value, default 50", "--max": "value, default 50", "--follow": "switch", "-f": "switch", "--name": "value"}
 	if got := Flags(set); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -51,5 +51,5 @@ func Flags(sets ...*pflag.FlagSet) Facts {
 	for _, set := range sets {
 		set.VisitAll(func(f *pflag.Flag) { flags = append(flags, f) })
 	}
-	return FlagsInHelp(flaghelp.Text(flaghelp.Usual, flags...))
+	return FlagsInHelp(flaghelp.Text(flaghelp.DefaultWidth, flags...))
 }

@@ -29,7 +29,8 @@ func (t Transcript) Lookup(name string) (Facts, bool) {
 	return t[i].Facts, true
 }
 
-// String returns the text of a recording: each name on its own line, followed by its indented facts.
+// String returns the text of a recording: each name on its own line, followed by its indented
+// facts.
 func (t Transcript) String() string {
 	var b strings.Builder
 	for _, e := range t {

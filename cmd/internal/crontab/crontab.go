@@ -12,37 +12,37 @@ import (
 	"unicode/utf8"
 )
 
-// Job is a line that starts a command.
+// Job is a crontab line that runs a command.
 type Job struct {
 	Line    int
 	When    string // the cron expression
-	User    string // in the crontabs of the system, otherwise ""
+	User    string // set only in system crontabs
 	Command string
 	Stdin   string
-	Input   string            // the same with one more new line at its end, perhaps: schedules are named after it
-	Env     map[string]string // the lines of the file above it that set variables
+	Input   string            // Stdin, possibly with an extra newline; used to name schedules
+	Env     map[string]string // variables set above this line
 	Zone    string            // CRON_TZ
-	Delay   time.Duration     // RANDOM_DELAY: it starts later by a part of that
+	Delay   time.Duration     // RANDOM_DELAY: the maximum start delay
 }
 
-// File is what a crontab says.
+// File is a parsed crontab.
 type File struct {
 	Jobs     []Job
 	Problems map[int]error // by line number
 }
 
-// forCron are variables that tell cron itself something. Commands get them, too.
-var forCron = []string{"CRON_TZ", "MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING"}
+// cronVariables lists the variables that configure cron itself. They are also passed to commands.
+var cronVariables = []string{"CRON_TZ", "MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING"}
 
 var (
-	variable   = regexp.MustCompile(`^("[^"]+"|'[^']+'|[A-Za-z_][A-Za-z0-9_]*)\s*=\s*(.*)$`)
-	shortcut   = regexp.MustCompile(`^@\S+\s+`)
-	fiveFields = regexp.MustCompile(`^(?:\S+\s+){5}`)
-	stepOfOne  = regexp.MustCompile(`(^|[ ,])\w+/`)
-	firstWord  = regexp.MustCompile(`^\S+\s+`)
+	variable         = regexp.MustCompile(`^("[^"]+"|'[^']+'|[A-Za-z_][A-Za-z0-9_]*)\s*=\s*(.*)$`)
+	shortcut         = regexp.MustCompile(`^@\S+\s+`)
+	fiveFields       = regexp.MustCompile(`^(?:\S+\s+){5}`)
+	stepWithoutRange = regexp.MustCompile(`(^|[ ,])\w+/`)
+	firstWord        = regexp.MustCompile(`^\S+\s+`)
 )
 
-// Parse reads a crontab. Those of the system name a user in each line.
+// Parse parses a crontab. If system is set, each job has a user field.
 func Parse(text string, system bool) File {
 	f := File{Problems: map[int]error{}}
 	env := map[string]string{}
@@ -64,7 +64,7 @@ func Parse(text string, system bool) File {
 			f.Problems[i+1] = err
 			continue
 		}
-		job.Line, job.Zone, job.Delay = i+1, env["CRON_TZ"], delay(env["RANDOM_DELAY"])
+		job.Line, job.Zone, job.Delay = i+1, env["CRON_TZ"], parseDelay(env["RANDOM_DELAY"])
 		job.Env = maps.Clone(env)
 		f.Jobs = append(f.Jobs, job)
 	}
@@ -86,7 +86,7 @@ func parseLine(line string, system bool) (job Job, err error) {
 		job.User, line = strings.TrimSpace(user), line[len(user):]
 	}
 	if rest, found := strings.CutPrefix(line, "-n"); found && strings.TrimLeft(rest, " \t") != rest {
-		line = strings.TrimLeft(rest, " \t") // cronie sends a mail only if such a job fails, as alerts do
+		line = strings.TrimLeft(rest, " \t") // cronie mails only if such a job fails, as alerts do
 	}
 	switch {
 	case job.When == "" || line == "" || system && job.User == "":
@@ -95,22 +95,24 @@ func parseLine(line string, system bool) (job Job, err error) {
 		return job, errors.New("it has more than five fields before the command: cron knows no seconds")
 	case strings.Contains(job.When, "?"):
 		return job, errors.New("cron knows no ?, so write * for every value, or a number")
-	case stepOfOne.MatchString(job.When):
+	case stepWithoutRange.MatchString(job.When):
 		return job, errors.New("cron takes steps of a range only: write */5 or 0-59/5")
 	}
-	job.Command, job.Stdin, job.Input = command(line)
+	job.Command, job.Stdin, job.Input = splitCommand(line)
 	return job, nil
 }
 
-// Variables are those that cron itself does not read. Schedules are named after them.
+// Variables returns the job's variables, except for those that configure cron itself. Schedule
+// names are derived from them.
 func (j *Job) Variables() map[string]string {
 	out := maps.Clone(j.Env)
-	maps.DeleteFunc(out, func(name, _ string) bool { return slices.Contains(forCron, name) })
+	maps.DeleteFunc(out, func(name, _ string) bool { return slices.Contains(cronVariables, name) })
 	return out
 }
 
-// command splits a command from its standard input: the first % begins that, the others are new lines, and \% is a %.
-func command(text string) (command, stdin, input string) {
+// splitCommand splits text into a command and its standard input. The first % starts the input,
+// later ones are newlines, and \% is a literal %.
+func splitCommand(text string) (command, stdin, input string) {
 	var parts []string
 	for _, part := range strings.Split(text, "%") {
 		if n := len(parts); n > 0 && strings.HasSuffix(parts[n-1], `\`) {
@@ -129,8 +131,9 @@ func command(text string) (command, stdin, input string) {
 	return parts[0], stdin, input
 }
 
-// delay reads RANDOM_DELAY, minutes. Like cronie, it takes no others than those of a day.
-func delay(text string) time.Duration {
+// parseDelay parses RANDOM_DELAY, in minutes. Like cronie, it ignores values that are negative or
+// exceed one day.
+func parseDelay(text string) time.Duration {
 	minutes, err := strconv.Atoi(strings.TrimSpace(text))
 	if err != nil || minutes < 0 || minutes > 24*60 {
 		return 0

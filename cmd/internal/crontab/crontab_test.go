@@ -83,7 +83,7 @@ func FuzzParse(f *testing.F) {
 			if line := written(lines[job.Line-1]); !strings.Contains(line+"\n", written(strings.TrimSpace(job.Command+"\n"+job.Stdin))) {
 				t.Errorf("%q became %q and %q", lines[job.Line-1], job.Command, job.Stdin)
 			}
-			if name := ShortName(job.Command); name == "" || len(name) > 40 || notInNames.MatchString(name) {
+			if name := ShortName(job.Command); name == "" || len(name) > 40 || invalidNameChars.MatchString(name) {
 				t.Errorf("%q is called %q", job.Command, name)
 			}
 		}

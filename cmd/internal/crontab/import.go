@@ -38,8 +38,8 @@ type Importer struct {
 	Notify func(format string, args ...any)
 
 	reportsUser bool            // the node can report the user that runs its commands
-	before      []ImportedLine  // schedules of earlier imports
-	elsewhere   map[string]bool // those that belong to another node of the same name
+	before      []ImportedLine  // schedules from earlier imports
+	onOtherNode map[string]bool // those that belong to another node of the same name
 	unbound     map[string]bool // those that belong to a name, as older versions made them, or to a removed node
 }
 
@@ -48,8 +48,8 @@ type Result struct {
 	Created []ImportedLine `json:"created"`
 	Known   []ImportedLine `json:"known"` // were there before
 	Left    []SkippedLine  `json:"left"`
-	Older   []ImportedLine `json:"older"`  // schedules of earlier imports that run the command of a line, with other times or variables
-	Others  []string       `json:"others"` // schedules of earlier imports whose commands are not in the crontab
+	Older   []ImportedLine `json:"older"`  // earlier schedules with the command of a line, but other times or variables
+	Others  []string       `json:"others"` // earlier schedules whose commands are not in the crontab
 }
 
 // Position is a line of a crontab.
@@ -87,7 +87,8 @@ type ImportedLine struct {
 	Command string `json:"command"`
 }
 
-// create makes the schedules of all lines of the user. It fails if it was stopped, or if lines were refused and none is left.
+// create creates a schedule for each of the user's lines. It returns an error if the import was
+// aborted, or if lines were refused and none was imported.
 func (o *Importer) create(ctx context.Context, c *client.Client, workspace string, at targetNode, tabs []Source) (out Result, err error) {
 	out = Result{Created: []ImportedLine{}, Known: []ImportedLine{}, Left: []SkippedLine{}, Older: []ImportedLine{}, Others: []string{}}
 	others := 0
@@ -118,7 +119,8 @@ func (o *Importer) create(ctx context.Context, c *client.Client, workspace strin
 	return out, err
 }
 
-// createLine makes the schedule of a line. Its name is made of the line, so it is made once for a node.
+// createLine creates the schedule for a line. The schedule's name is derived from the line, so it
+// is created only once per node.
 func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace string, at targetNode, from Position, job Job, out *Result) error {
 	named := map[string]string{}
 	for name, value := range map[string]any{"command": job.Command, "env": job.Env, "stdin": job.Stdin, "variables": job.Variables()} {
@@ -138,16 +140,16 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	}
 	ending := "-" + Fingerprint(job.When, zone, named["command"], named["variables"], string(input))
 	name := at.name + "." + ShortName(job.Command) + ending
-	for _, old := range o.before { // an earlier version may have shortened the command in another way
+	for _, old := range o.before { // an older version may have abbreviated the command differently
 		if old.Command == job.Command && strings.HasSuffix(old.Name, ending) {
 			name = old.Name
 		}
 	}
 	delete(named, "variables")
-	if o.elsewhere[name] { // another node of this name has the same line
+	if o.onOtherNode[name] { // another node with this name has the same line
 		name += "-" + Fingerprint(at.id)
 	}
-	options := map[string]any{"cron": cron.Settle(job.When, name), "timezone": zone, "requires": at.requires(), "paused": o.Paused}
+	options := map[string]any{"cron": cron.ResolveRandom(job.When, name), "timezone": zone, "requires": at.requires(), "paused": o.Paused}
 	if job.Delay > 0 {
 		options["jitter"] = job.Delay.Milliseconds()
 	}

@@ -8,18 +8,20 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// wrappers are words of commands that do not say what the command is about.
+// wrappers matches the words of a command that do not identify it, such as wrapper programs and
+// flags.
 var wrappers = regexp.MustCompile(`^(-.*|\W*|\d+|.*=.*|.*\.(lock|pid)|/|cd|test|exec|env|nice|ionice|nohup|flock|timeout|chronic|sudo|sh|bash|dash|zsh|perl|ruby|php|node|python[\d.]*)$`)
 
-// marks are the accents of letters, which norm.NFKD parts from them. Some letters have no such form.
+// marks matches the accents that norm.NFKD separates from letters. transliterations handles letters
+// that have no such decomposition.
 var (
-	marks  = regexp.MustCompile(`\p{Mn}+`)
-	spells = strings.NewReplacer("ß", "ss", "æ", "ae", "Æ", "AE", "œ", "oe", "Œ", "OE", "ø", "o", "Ø", "O", "ł", "l", "Ł", "L", "đ", "d", "Đ", "D", "ı", "i")
+	marks            = regexp.MustCompile(`\p{Mn}+`)
+	transliterations = strings.NewReplacer("ß", "ss", "æ", "ae", "Æ", "AE", "œ", "oe", "Œ", "OE", "ø", "o", "Ø", "O", "ł", "l", "Ł", "L", "đ", "d", "Đ", "D", "ı", "i")
 )
 
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
+var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
 
-// ShortName is a word by which people recognise a command: the name of its program.
+// ShortName returns a recognizable name for a command: the name of its program.
 func ShortName(command string) string {
 	words := strings.Fields(command)
 	for i, word := range words {
@@ -28,8 +30,8 @@ func ShortName(command string) string {
 			continue
 		}
 		name, _, _ = strings.Cut(name, ".")
-		name = marks.ReplaceAllString(norm.NFKD.String(spells.Replace(name)), "")
-		if name = strings.Trim(notInNames.ReplaceAllString(name, "-"), "-"); name != "" {
+		name = marks.ReplaceAllString(norm.NFKD.String(transliterations.Replace(name)), "")
+		if name = strings.Trim(invalidNameChars.ReplaceAllString(name, "-"), "-"); name != "" {
 			return name[:min(len(name), 40)]
 		}
 	}

@@ -21,8 +21,8 @@ const nodeTimeout = 10 * time.Second
 
 // targetNode is the node that runs the commands.
 type targetNode struct {
-	name string // as its tag node has it; the schedules begin with it
-	id   string // another value of that tag, which no other node has; of a worker, it is the name, because each start has another id
+	name string // as in its "node" tag; the prefix of the schedule names
+	id   string // a unique value of that tag; for a worker the name, since its ID changes on each start
 }
 
 func (p targetNode) requires() map[string][]string { return map[string][]string{"node": {p.id}} }
@@ -59,7 +59,9 @@ func (o *Importer) findNode(ctx context.Context, c *client.Client, workspace, wo
 	return targetNode{}, clierr.WithHint(fmt.Errorf("no node named %s serves %s", name, ShellModule), hint)
 }
 
-// shellSessions are the sessions that run shell commands: those of a node, and the names of all. A node that has no modules may still import them, and is waited for.
+// shellSessions returns the sessions of the named node that run shell commands, and the names of
+// all nodes that do. It waits for a node that has no modules yet, since it may still be importing
+// them.
 func shellSessions(ctx context.Context, c *client.Client, workspace, name string) (found []client.Session, serving []string, err error) {
 	patient, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
@@ -85,18 +87,19 @@ func shellSessions(ctx context.Context, c *client.Client, workspace, name string
 		if err != nil {
 			return nil, nil, fmt.Errorf("failed to list nodes: %w", err)
 		}
-		begins := func(n client.Node) bool {
+		starting := func(n client.Node) bool {
 			return (n.Name == name || n.ID == name) && n.State == "alive" && n.Python != "" && !slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name != ShellModule || m.Error != nil })
 		}
-		if !slices.ContainsFunc(nodes.Value.Nodes, begins) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
+		if !slices.ContainsFunc(nodes.Value.Nodes, starting) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
 			return nil, serving, ctx.Err()
 		}
 	}
 }
 
-// otherWorkspace names the workspace in which a node runs shell commands, if it is another one.
+// otherWorkspace returns the workspace in which the named node runs shell commands, if it differs
+// from workspace.
 func otherWorkspace(ctx context.Context, c *client.Client, workspace, name string) string {
-	nodes, _ := c.Nodes(ctx) // without an answer, the caller has less to say
+	nodes, _ := c.Nodes(ctx) // on error, the caller's hint is less specific
 	for _, n := range nodes.Value.Nodes {
 		if n.Name == name && n.Workspace != workspace && slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name == ShellModule }) {
 			return n.Workspace
@@ -105,7 +108,8 @@ func otherWorkspace(ctx context.Context, c *client.Client, workspace, name strin
 	return ""
 }
 
-// onThisMachine chooses among nodes of one name the one that answers at an address of this machine.
+// onThisMachine selects, among nodes with the same name, the one that responds at an address of
+// this machine.
 func (o *Importer) onThisMachine(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
@@ -122,7 +126,7 @@ func (o *Importer) onThisMachine(ctx context.Context, c *client.Client, found []
 	return nil, clierr.WithHint(fmt.Errorf("%d nodes are named %s", len(found), found[0].Node), "say with --node which one is meant, by its id: "+strings.Join(ids, ", "))
 }
 
-// isLocal tells whether a URL leads to this machine.
+// isLocal reports whether a URL leads to this machine.
 func isLocal(ctx context.Context, address string) bool {
 	at, err := url.Parse(address)
 	if err != nil {
@@ -131,7 +135,7 @@ func isLocal(ctx context.Context, address string) bool {
 	if client.IsLoopback(at.Hostname()) {
 		return true
 	}
-	found, _ := net.DefaultResolver.LookupIPAddr(ctx, at.Hostname()) // without an answer it is elsewhere
+	found, _ := net.DefaultResolver.LookupIPAddr(ctx, at.Hostname()) // a host that does not resolve counts as remote
 	own, _ := net.InterfaceAddrs()
 	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)

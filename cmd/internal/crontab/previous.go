@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// previousImports lists the schedules that earlier imports have made for a node, by name. Their names begin with that of the node.
+// previousImports lists the schedules that earlier imports have made for a node, by name. Their
+// names begin with that of the node.
 func (o *Importer) previousImports(ctx context.Context, c *client.Client, workspace string, at targetNode) ([]ImportedLine, error) {
 	doc, err := c.Schedules(ctx, workspace)
 	if err != nil {
@@ -22,7 +23,7 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 	if err != nil {
 		return nil, fmt.Errorf("failed to list nodes: %w", err)
 	}
-	o.elsewhere, o.unbound = map[string]bool{}, map[string]bool{}
+	o.onOtherNode, o.unbound = map[string]bool{}, map[string]bool{}
 	var out []ImportedLine
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		s := doc.Value[name]
@@ -31,7 +32,7 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 		}
 		if !slices.Contains(s.Requires["node"], at.id) {
 			if slices.ContainsFunc(nodes.Value.Nodes, func(n client.Node) bool { return slices.Contains(s.Requires["node"], n.ID) }) {
-				o.elsewhere[name] = true
+				o.onOtherNode[name] = true
 				continue
 			}
 			o.unbound[name] = true
@@ -49,8 +50,9 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 	return out, nil
 }
 
-// compare finds the schedules of earlier imports that no line stands for now. One with the command of a line is probably an older version of that
-// line. The others are not wrong: their lines are gone because cron should not run them, too, or they are in another crontab.
+// compare finds the schedules from earlier imports that no longer correspond to a line. One with
+// the same command as a line is probably an older version of that line. The others are not errors:
+// their lines were removed so that cron does not run them as well, or are in another crontab.
 func (out *Result) compare(before []ImportedLine) {
 	lines := slices.Concat(out.Created, out.Known)
 	for _, old := range before {

@@ -13,20 +13,20 @@ import (
 // Source is a crontab to import.
 type Source struct {
 	File
-	Name  string // of its file, if there are several
-	User  string // whose lines are meant; "" if the lines name no users
+	Name  string // file name, if there are several files
+	User  string // the user whose lines to import; "" if the lines name no users
 	owner string // if its place tells that
 }
 
-// cronFile matches the names that cron reads in a directory.
+// cronFile matches the file names that cron reads in a directory.
 var cronFile = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
-// Read gives the crontabs in files and directories.
+// Read returns the crontabs in files and directories.
 func (o *Importer) Read(names []string) (tabs []Source, err error) {
 	var files []string
 	for _, name := range names {
 		found, err := os.ReadDir(name)
-		if err != nil { // it is a file, or reading it says what is wrong
+		if err != nil { // a file; otherwise reading it reports the error
 			files = append(files, name)
 		}
 		for _, e := range found {
@@ -62,14 +62,14 @@ func (o *Importer) readFile(file string) (t Source, err error) {
 	if err != nil {
 		return t, fmt.Errorf("the crontab was not read: %w", err)
 	}
-	place, err := filepath.Abs(file)
+	absPath, err := filepath.Abs(file)
 	if err != nil {
 		return t, err
 	}
-	if dir := filepath.Dir(place); dir == "/var/spool/cron" || dir == "/var/spool/cron/crontabs" {
-		t.owner = filepath.Base(place)
+	if dir := filepath.Dir(absPath); dir == "/var/spool/cron" || dir == "/var/spool/cron/crontabs" {
+		t.owner = filepath.Base(absPath)
 	}
-	system := place == "/etc/crontab" || filepath.Dir(place) == "/etc/cron.d" || o.User != ""
+	system := absPath == "/etc/crontab" || filepath.Dir(absPath) == "/etc/cron.d" || o.User != ""
 	t.File = Parse(text, system)
 	if !system {
 		if system, err = namesUsers(t.Jobs); err != nil {
@@ -81,11 +81,11 @@ func (o *Importer) readFile(file string) (t Source, err error) {
 		}
 	}
 	if t.User = o.User; system && t.User == "" {
-		now, err := user.Current()
+		current, err := user.Current()
 		if err != nil {
 			return t, fmt.Errorf("say with --user whose lines to import: %w", err)
 		}
-		t.User = now.Username
+		t.User = current.Username
 	}
 	return t, nil
 }

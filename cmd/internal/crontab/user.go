@@ -20,7 +20,8 @@ import (
 // userTimeout is how long the import waits for a node to say as which user it runs commands.
 const userTimeout = 15 * time.Second
 
-// runsAs asks the node for the user of its commands. It gives "" if the node does not say so in time.
+// runsAs returns the user that runs the node's commands, or "" if the node does not report it in
+// time.
 func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace string, at targetNode) string {
 	if !o.reportsUser {
 		return ""
@@ -37,7 +38,7 @@ func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace strin
 	}
 	done, err := c.AwaitRun(ctx, workspace, run.RunID, userTimeout)
 	if err != nil || !done.Done {
-		_ = c.CancelExecution(ctx, workspace, run.ExecutionID) // nothing needs its answer any more
+		_ = c.CancelExecution(ctx, workspace, run.ExecutionID) // the result is no longer needed
 		return ""
 	}
 	var name string
@@ -55,8 +56,8 @@ func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace s
 			continue
 		}
 		name := cmp.Or(t.User, t.owner)
-		if now, err := user.Current(); name == "" && err == nil {
-			name = now.Username
+		if current, err := user.Current(); name == "" && err == nil {
+			name = current.Username
 		}
 		if !slices.Contains(wanted, name) {
 			wanted = append(wanted, name)
@@ -71,7 +72,8 @@ func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace s
 	}
 }
 
-// userText is about commands that run as one user and are wanted as another.
+// userText returns the message for commands that run as the user name and are meant to run as
+// wanted.
 func userText(name, wanted, tag string) string {
 	switch name {
 	case "":
@@ -83,7 +85,8 @@ func userText(name, wanted, tag string) string {
 		"'coflux worker --run-as %[2]s --name %[3]s-%[2]s coflux.shell' as root on that machine, and import the crontab with --node %[3]s-%[2]s.", name, wanted, tag)
 }
 
-// namesUsers tells whether each command begins with a user of this machine, as in the crontabs of the system. If only some do, it refuses them all.
+// namesUsers reports whether every command begins with the name of a local user, as in system
+// crontabs. It returns an error if only some do.
 func namesUsers(jobs []Job) (bool, error) {
 	var found []string
 	for _, job := range jobs {
@@ -102,8 +105,8 @@ func namesUsers(jobs []Job) (bool, error) {
 		"if each line names its user, as in /etc/cron.d, say with --user whose lines to import; if such a name is a command, write its whole path in the crontab")
 }
 
-// LikelyUser is the first word of a command if it is nothing that this machine knows, and what follows looks like a command: the user of a line
-// that comes from another machine.
+// LikelyUser is the first word of a command if it is nothing that this machine knows, and what
+// follows looks like a command: the user of a line that comes from another machine.
 func LikelyUser(job Job) string {
 	words, path := strings.Fields(job.Command), job.Env["PATH"]
 	if len(words) < 2 || !userName.MatchString(words[0]) || isCommand(words[0], path) || !strings.HasPrefix(words[1], "/") && !isCommand(words[1], path) {
@@ -114,9 +117,9 @@ func LikelyUser(job Job) string {
 
 var userName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
-// isCommand asks the shell, which also knows its own commands.
+// isCommand reports whether word is a command. It queries the shell, so that builtins count too.
 func isCommand(word, path string) bool {
-	ask := exec.Command("/bin/sh", "-c", `command -v "$1"`, "sh", word)
-	ask.Env = []string{"PATH=" + strings.TrimPrefix(path+":/usr/bin:/bin", ":")}
-	return userName.MatchString(word) && ask.Run() == nil
+	lookup := exec.Command("/bin/sh", "-c", `command -v "$1"`, "sh", word)
+	lookup.Env = []string{"PATH=" + strings.TrimPrefix(path+":/usr/bin:/bin", ":")}
+	return userName.MatchString(word) && lookup.Run() == nil
 }

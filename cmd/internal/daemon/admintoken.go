@@ -72,7 +72,7 @@ func adminTokenMain(program string, args []string, env func(string) (string, boo
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string]string{"token": token}) // the reader is gone
+		_ = json.NewEncoder(stdout).Encode(map[string]string{"token": token}) // fails only if the reader is gone
 		return 0
 	}
 	fmt.Fprintln(stdout, token)

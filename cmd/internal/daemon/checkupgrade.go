@@ -57,7 +57,7 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 	if u.Converts {
 		fmt.Fprintln(out, "The start converts the options of workflows. Runs, results, files and logs stay as they are.")
 	}
-	for _, notice := range s.notices {
+	for _, notice := range s.deprecations {
 		fmt.Fprintln(out, notice)
 	}
 	if u.Needs != nil {

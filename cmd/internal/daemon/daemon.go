@@ -1,4 +1,5 @@
-// Package daemon is the command line of a node, shared by the two programs that can run one.
+// Package daemon implements the command line of a node. It is shared by the two programs that can
+// run one.
 package daemon
 
 import (
@@ -24,14 +25,15 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// hardStop is how long a node may take to stop after a second signal.
-const hardStop = 2 * time.Second
+// hardStopTimeout is how long a node may take to stop after a second signal.
+const hardStopTimeout = 2 * time.Second
 
-// Exit statuses of a node. 2 is none of them: Go's runtime exits with it after a panic, and a crashed node is to be started again.
+// Exit statuses of a node. 2 is not used: the Go runtime exits with it after a panic, and a crashed
+// node should be restarted.
 const (
 	exitFailed  = 1
 	exitDamaged = 30
-	exitParted  = 31
+	exitRemoved = 31
 	exitUsage   = 64 // EX_USAGE of sysexits.h
 )
 
@@ -72,13 +74,13 @@ Exit status:
 Whatever starts the node again after a failure should not do so after 30, 31 and 64: a person has to act.
 `
 
-// commands are what the program does beside running a node.
+// commands maps subcommand names to their entry points.
 var commands = map[string]func(program string, args []string, env func(string) (string, bool), stdout, stderr io.Writer) int{
 	"recover": recoverMain, "admin-token": adminTokenMain, "init": initMain, "check-upgrade": checkUpgradeMain,
 }
 
-// Main runs a node until it is told to stop and returns the exit status. program is how the user started
-// it, for messages; args are the flags.
+// Main runs a node until it is stopped and returns the exit status. program is the name by which it
+// was invoked, for use in messages; args are the flags.
 func Main(program string, args []string, environment func(string) (string, bool), stdout, stderr io.Writer) int {
 	env := func(name string) (string, bool) {
 		value, set := environment(name)
@@ -100,7 +102,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	default:
 		err = s.check()
 	}
-	for _, notice := range s.notices {
+	for _, notice := range s.deprecations {
 		fmt.Fprintln(stderr, notice)
 	}
 	if err != nil {
@@ -110,13 +112,13 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	s.cfg.Version = version.String()
 	s.cfg.Secret, _ = env(keys.SecretVariable)
 	s.cfg.JoinToken, _ = env(keys.JoinVariable)
-	os.Unsetenv(keys.SecretVariable) // the processes of tasks need not have them
+	os.Unsetenv(keys.SecretVariable) // task processes do not need them
 	os.Unsetenv(keys.JoinVariable)
 	s.cfg.Secured = func(url, token string) {
 		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The first admin token:  %s\n", url, token)
 	}
 	s.cfg.Created = func(i node.Invitation) { printInvitation(stdout, s.cfg, i) }
-	if !s.cfg.LogJSON { // then a program reads what the node writes
+	if !s.cfg.LogJSON { // JSON output is read by a program
 		s.cfg.Started = func(url string) {
 			fmt.Fprintf(stdout, "This node is running. Its page is at %s/ and the documentation at %s/docs/\n", url, url)
 		}
@@ -125,26 +127,27 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	logger := hclog.New(&hclog.LoggerOptions{
 		Name: "coflux", Level: hclog.LevelFromString(s.cfg.LogLevel), Output: stderr, JSONFormat: s.cfg.LogJSON,
 	})
-	for _, name := range s.unknown(os.Environ()) {
+	for _, name := range s.unknownEnvVars(os.Environ()) {
 		logger.Warn("a variable is ignored, as no setting has this name: --help lists them", "variable", name)
 	}
-	if damage := interpreter.Collision(); damage != "" {
-		logger.Warn(damage)
+	if collision := interpreter.Collision(); collision != "" {
+		logger.Warn(collision)
 	}
 	err = serve(s.cfg, logger)
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 	}
-	status := statusOf(err)
-	if status == exitParted && os.Getpid() == 1 {
-		// This is a container, whose runtime does not look at the status before it starts the node again.
+	status := exitStatus(err)
+	if status == exitRemoved && os.Getpid() == 1 {
+		// This is a container, and its runtime would restart the node regardless of the exit
+		// status.
 		awaitStop(func() { fmt.Fprintln(stderr, "This container does nothing more until it is stopped.") })
 	}
 	return status
 }
 
-// statusOf gives the exit status for what ended a node.
-func statusOf(err error) int {
+// exitStatus returns the exit status for the error that ended a node.
+func exitStatus(err error) int {
 	var damage *logstore.DamageError
 	var removed *consensus.RemovedError
 	var replaced *consensus.ReplacedError
@@ -154,28 +157,29 @@ func statusOf(err error) int {
 	case errors.As(err, &damage):
 		return exitDamaged
 	case errors.As(err, &removed), errors.As(err, &replaced):
-		return exitParted
+		return exitRemoved
 	}
 	return exitFailed
 }
 
-// awaitStop returns when the process is told to stop. It calls waits once it would notice that.
-func awaitStop(waits func()) {
+// awaitStop blocks until the process receives SIGINT or SIGTERM. It calls ready once the signal
+// handler is installed.
+func awaitStop(ready func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	waits()
+	ready()
 	<-signals
 }
 
-// check refuses what cannot work, in one sentence.
+// check validates the settings. Its error is a single sentence.
 func (s *settings) check() error {
 	if hclog.LevelFromString(s.cfg.LogLevel) == hclog.NoLevel {
 		return fmt.Errorf("--log-level %q is unknown: use trace, debug, info, warn or error", s.cfg.LogLevel)
 	}
 	if s.cfg.BootstrapExpect == 1 {
 		s.cfg.BootstrapExpect, s.cfg.NewMesh = 0, true
-		s.notices = append(s.notices, "--bootstrap-expect 1 still works, and is called --new-mesh now")
+		s.deprecations = append(s.deprecations, "--bootstrap-expect 1 still works, and is called --new-mesh now")
 	}
 	return s.cfg.Validate()
 }
@@ -184,15 +188,17 @@ func (s *settings) printHelp(w io.Writer) {
 	width := flaghelp.Width(w)
 	fmt.Fprint(w, flaghelp.Prose(helpHead, width))
 	for _, g := range s.groups {
-		fmt.Fprintf(w, "\n%s:\n%s", g.title, flaghelp.Text(width, flaghelp.Shown(g.flags)...))
+		fmt.Fprintf(w, "\n%s:\n%s", g.title, flaghelp.Text(width, flaghelp.Visible(g.flags)...))
 	}
 	fmt.Fprint(w, "\n"+flaghelp.Prose(helpTail, width))
 }
 
-// maxQuarantines is how often one process starts again after damage. If it happens more often, the disk damages its data, and a person has to act.
+// maxQuarantines is the maximum number of times that one process restarts its node after data
+// corruption. More than that indicates a faulty disk, which needs an operator.
 const maxQuarantines = 3
 
-// serve runs the node. If its data was damaged and the mesh can do without it, serve runs it again with a new id.
+// serve runs the node. If its data is corrupt and the mesh can do without it, serve restarts the
+// node with a new ID.
 func serve(cfg node.Config, logger hclog.Logger) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -213,7 +219,7 @@ func serve(cfg node.Config, logger hclog.Logger) error {
 	return run(cfg, logger, signals)
 }
 
-// join gets the secret of the mesh by a join token, if there is one, unless a signal ends the process first.
+// join exchanges the join token, if any, for the mesh secret. A signal interrupts it.
 func join(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) (stopped bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -229,7 +235,7 @@ func join(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) (stopp
 	}
 }
 
-// quarantine moves damaged data aside, unless a signal ends the process first.
+// quarantine moves corrupt data aside. A signal interrupts it.
 func quarantine(cfg node.Config, damage *logstore.DamageError, logger hclog.Logger, signals <-chan os.Signal) (stopped bool, err error) {
 	secrets, err := cfg.MeshSecrets()
 	if err != nil {
@@ -267,7 +273,7 @@ func run(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) error {
 	select {
 	case err := <-started:
 		if err != nil {
-			return first(err, stop(n, signals, logger))
+			return firstError(err, stop(n, signals, logger))
 		}
 		go func() { ended <- n.Wait() }()
 	case <-signals:
@@ -277,22 +283,23 @@ func run(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) error {
 	}
 	select {
 	case err := <-ended:
-		return first(err, stop(n, signals, logger))
+		return firstError(err, stop(n, signals, logger))
 	case s := <-signals:
 		logger.Info("stopping", "signal", s.String())
 		return stop(n, signals, logger)
 	}
 }
 
-// first is the cause, where stopping after a failure may fail again.
-func first(cause, later error) error {
+// firstError returns cause if it is not nil, and later otherwise. Stopping after a failure may fail
+// too, and must not hide the cause.
+func firstError(cause, later error) error {
 	if cause != nil {
 		return cause
 	}
 	return later
 }
 
-// stop stops the node; a further signal cuts it short.
+// stop stops the node gracefully. A second signal forces it to stop.
 func stop(n *node.Node, signals <-chan os.Signal, logger hclog.Logger) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -308,7 +315,7 @@ func stop(n *node.Node, signals <-chan os.Signal, logger hclog.Logger) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(hardStop):
+	case <-time.After(hardStopTimeout):
 		return errors.New("ended by a second signal while stopping")
 	}
 }

@@ -83,7 +83,7 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // the reader is gone
+		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // fails only if the reader is gone
 		return 0
 	}
 	fmt.Fprintf(stdout, "Wrote %s.\nGive each node the first one: coflux-node --secret-file %s ...\n", strings.Join(files, ", "), filepath.Base(files[0]))
@@ -96,14 +96,14 @@ func adopt(o *initOptions, stdout, stderr io.Writer) int {
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // the reader is gone
+		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // fails only if the reader is gone
 		return 0
 	}
 	fmt.Fprintf(stdout, "The node in %s has the secret in %s. Do the same on all machines of its mesh, then start them.\n", o.dir, o.secret)
 	return 0
 }
 
-// printInvitation tells the person who created a mesh how it goes on.
+// printInvitation prints the next steps for the user who created a mesh.
 func printInvitation(out io.Writer, cfg node.Config, i node.Invitation) {
 	modules := ""
 	for _, r := range cfg.Repos {

@@ -7,19 +7,21 @@ import (
 )
 
 const (
-	// garbage is how much may be allocated until it is collected, in percent of what is in use. With many runs waiting each collection
-	// has much to look at; with Go's own 100 it takes twice as much of the time in which others are served.
-	garbage = 200
-	// most is the percentage of the memory of the machine, or of the container, beyond which garbage is collected sooner.
-	most = 70
+	// gcPercent is the default for GOGC. With many queued runs, each collection has a large heap to
+	// scan; with Go's default of 100, collection takes twice as much time away from serving
+	// requests.
+	gcPercent = 200
+	// memoryLimitPercent is the soft memory limit, as a percentage of the memory of the machine or
+	// container. Beyond it, garbage is collected sooner.
+	memoryLimitPercent = 70
 )
 
-// tuneGC sets how garbage is collected, unless Go's own variables do.
+// tuneGC configures the garbage collector. GOGC and GOMEMLIMIT take precedence.
 func tuneGC(env func(string) (string, bool)) {
 	if _, set := env("GOGC"); !set {
-		debug.SetGCPercent(garbage)
+		debug.SetGCPercent(gcPercent)
 	}
 	if _, set := env("GOMEMLIMIT"); !set {
-		debug.SetMemoryLimit(confine.Memory() / 100 * most)
+		debug.SetMemoryLimit(confine.Memory() / 100 * memoryLimitPercent)
 	}
 }

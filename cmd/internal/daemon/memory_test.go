@@ -25,7 +25,7 @@ func TestGarbageIsCollectedAsSet(t *testing.T) {
 	if got := debug.SetMemoryLimit(-1); got < 1<<26 || got > confine.Memory()*3/4 {
 		t.Errorf("the limit is %d bytes, and a container may have less memory than its machine", got)
 	}
-	if got := debug.SetGCPercent(100); got != garbage {
+	if got := debug.SetGCPercent(100); got != gcPercent {
 		t.Errorf("the percentage is %d", got)
 	}
 }

@@ -36,7 +36,7 @@ Only use it if the other nodes will never come back with their data: what they a
 
 `
 
-// recoverOptions are the flags of recover.
+// recoverOptions holds the flags of the recover command.
 type recoverOptions struct {
 	dir                 string
 	apply, giveUp, json bool

@@ -47,7 +47,7 @@ func TestReference(t *testing.T) {
 	s := newSettings()
 	for _, g := range s.groups {
 		var only []*pflag.Flag // on the command line
-		for i, f := range flaghelp.Shown(g.flags) {
+		for i, f := range flaghelp.Visible(g.flags) {
 			if i == 0 {
 				fmt.Fprintf(&out, "\n## %s\n", g.title)
 			}
@@ -62,8 +62,8 @@ func TestReference(t *testing.T) {
 		}
 	}
 	o := newRecoverOptions(func(string) (string, bool) { return "", false })
-	out.WriteString("\n## coflux-node recover\n\n" + reference.Prose(fmt.Sprintf(recoverHelp, "  coflux-node recover")) + "\n" + reference.Flags(flaghelp.Shown(o.flags)))
-	out.WriteString("\n## coflux-node init\n\n" + reference.Prose(fmt.Sprintf(initHelp, "  coflux-node init")) + "\n" + reference.Flags(flaghelp.Shown(newInitOptions().flags)))
+	out.WriteString("\n## coflux-node recover\n\n" + reference.Prose(fmt.Sprintf(recoverHelp, "  coflux-node recover")) + "\n" + reference.Flags(flaghelp.Visible(o.flags)))
+	out.WriteString("\n## coflux-node init\n\n" + reference.Prose(fmt.Sprintf(initHelp, "  coflux-node init")) + "\n" + reference.Flags(flaghelp.Visible(newInitOptions().flags)))
 	out.WriteString("\n## coflux-node check-upgrade\n\n" + strings.TrimRight(reference.Prose(fmt.Sprintf(checkUpgradeHelp, "  coflux-node check-upgrade")), "\n") + "\n")
 	text := strings.ReplaceAll(out.String(), "`"+s.cfg.Name+"`", "the name of the host")
 	reference.Current(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)

@@ -19,25 +19,25 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// envPrefix begins the variables: --data-dir is COFLUX_NODE_DATA_DIR.
+// envPrefix is the prefix of a node's environment variables: --data-dir is COFLUX_NODE_DATA_DIR.
 const envPrefix = "COFLUX_NODE_"
 
-// settings are the flags of a node.
+// settings holds the flags of a node.
 type settings struct {
 	cfg           node.Config
 	config        string
 	help, version bool
 	groups        []group
-	notices       []string // what former names of flags are called now
+	deprecations  []string // warnings about deprecated flag names
 }
 
-// group is a part of the help.
+// group is a section of flags in the help.
 type group struct {
 	title string
 	flags *pflag.FlagSet
 }
 
-// newSettings declares all flags, in the groups and the order in which the help shows them.
+// newSettings declares all flags, grouped and ordered as in the help.
 func newSettings() *settings {
 	s := &settings{cfg: node.Default()}
 	c := &s.cfg
@@ -69,7 +69,7 @@ func newSettings() *settings {
 	f.StringVar(&c.Name, "name", c.Name, "`NAME` of this node, for people")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh together, as soon as `N` nodes with one secret and without state have found each other")
 	f.DurationVar(&c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
-	flaghint.Former(f, "pack-after", "archive-after")
+	flaghint.Alias(f, "pack-after", "archive-after")
 	f.IntVar(&c.Voters, "voters", c.Voters, "let `N` nodes of the mesh vote. Only the node that creates the mesh uses this")
 	f.StringVar(&c.Workspace, "workspace", c.Workspace, "serve this `WORKSPACE`")
 	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that name none")
@@ -110,7 +110,8 @@ func (s *settings) group(title string) *pflag.FlagSet {
 	return f
 }
 
-// parse reads the settings: flag, else environment, else file, else default.
+// parse reads the settings. Flags take precedence over the environment, then the configuration
+// file, then the defaults.
 func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	all := pflag.NewFlagSet("node", pflag.ContinueOnError)
 	all.SetOutput(io.Discard)
@@ -150,16 +151,16 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	return s.readFile(all, given)
 }
 
-// given notes that a setting was given, and by which name.
+// given records that a setting was given, and adds a warning if its name is deprecated.
 func (s *settings) given(f *pflag.Flag, given map[string]bool) {
 	given[flaghint.Name(f)] = true
-	if notice := flaghint.Successor(f); notice != "" {
-		s.notices = append(s.notices, notice)
+	if notice := flaghint.DeprecationWarning(f); notice != "" {
+		s.deprecations = append(s.deprecations, notice)
 	}
 }
 
-// unknown lists the variables that look like settings and are none.
-func (s *settings) unknown(environment []string) (names []string) {
+// unknownEnvVars returns the environment variables that start with envPrefix but match no setting.
+func (s *settings) unknownEnvVars(environment []string) (names []string) {
 	known := map[string]bool{envName("config"): true}
 	for _, g := range s.groups {
 		g.flags.VisitAll(func(f *pflag.Flag) { known[envName(f.Name)] = configurable(f.Name) || known[envName(f.Name)] })
@@ -176,10 +177,12 @@ func envName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// configurable tells the settings from what only makes sense on the command line.
+// configurable reports whether flag is a setting, as opposed to a flag that only makes sense on the
+// command line.
 func configurable(flag string) bool { return flag != "help" && flag != "version" && flag != "config" }
 
-// readFile takes what was not given otherwise from the TOML file. Keys may be written with - or _.
+// readFile reads the settings not already given from the TOML file. Keys may be written with - or
+// _.
 func (s *settings) readFile(all *pflag.FlagSet, given map[string]bool) error {
 	var file map[string]any
 	if _, err := toml.DecodeFile(s.config, &file); err != nil {

@@ -80,13 +80,14 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 
 func TestVariablesThatNoSettingHas(t *testing.T) {
 	t.Parallel()
-	got := newSettings().unknown([]string{"COFLUX_NODE_HTTP_PORT=1", "COFLUX_NODE_HTTP_PROT=1", "COFLUX_NODE_CONFIG=a", "COFLUX_NODE_HELP=1", "COFLUX_TOKEN=x", "HOME=/"})
+	got := newSettings().unknownEnvVars([]string{"COFLUX_NODE_HTTP_PORT=1", "COFLUX_NODE_HTTP_PROT=1", "COFLUX_NODE_CONFIG=a", "COFLUX_NODE_HELP=1", "COFLUX_TOKEN=x", "HOME=/"})
 	if want := []string{"COFLUX_NODE_HTTP_PROT", "COFLUX_NODE_HELP"}; !slices.Equal(got, want) {
 		t.Errorf("%v, not %v", got, want)
 	}
 }
 
-// What was renamed still works on the command line, in variables and in files, and says its present name.
+// What was renamed still works on the command line, in variables and in files, and says its present
+// name.
 func TestFormerNames(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "node.toml")
@@ -105,13 +106,13 @@ func TestFormerNames(t *testing.T) {
 		{[]string{"--config", file, "--archive-after", "8m"}, nil, map[string]string{"COFLUX_NODE_PACK_AFTER": "9m"}, 8 * time.Minute},
 	} {
 		s := newSettings()
-		if err := s.parse(tt.args, environment(tt.env)); err != nil || s.cfg.ArchiveAfter != tt.want || !slices.Equal(s.notices, tt.notices) {
-			t.Errorf("%v %v: %v, %s, %q", tt.args, tt.env, err, s.cfg.ArchiveAfter, s.notices)
+		if err := s.parse(tt.args, environment(tt.env)); err != nil || s.cfg.ArchiveAfter != tt.want || !slices.Equal(s.deprecations, tt.notices) {
+			t.Errorf("%v %v: %v, %s, %q", tt.args, tt.env, err, s.cfg.ArchiveAfter, s.deprecations)
 		}
 	}
 	s := newSettings()
-	if err := s.parse([]string{"--bootstrap-expect", "1"}, environment(nil)); err != nil || s.check() != nil || !s.cfg.NewMesh || len(s.notices) != 1 {
-		t.Errorf("%v, %+v", err, s.notices)
+	if err := s.parse([]string{"--bootstrap-expect", "1"}, environment(nil)); err != nil || s.check() != nil || !s.cfg.NewMesh || len(s.deprecations) != 1 {
+		t.Errorf("%v, %+v", err, s.deprecations)
 	}
 }
 

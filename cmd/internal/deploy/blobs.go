@@ -25,10 +25,12 @@ func StoreBlob(ctx context.Context, c *client.Client, key string, content []byte
 	return nil
 }
 
-// holdTimeout is how long a node may look for a blob. One that has just ended may have it, and would be waited for.
+// holdTimeout is how long a node may look for a blob. One that has just ended may have it, and
+// would be waited for.
 const holdTimeout = 3 * time.Second
 
-// holdBlob tells whether the mesh has a blob, and keeps it until the deployment names it. If that is not known in time, the blob is sent again.
+// holdBlob reports whether the mesh has a blob, and keeps it until the deployment names it. If that
+// is not known in time, the blob is sent again.
 func holdBlob(ctx context.Context, c *client.Client, key string) (bool, error) {
 	short, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()

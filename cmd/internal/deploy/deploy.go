@@ -1,4 +1,5 @@
-// Package deploy packs a Python project or script, and makes it the current version of a deployment.
+// Package deploy packs a Python project or script, and makes it the current version of a
+// deployment.
 package deploy
 
 import (
@@ -29,7 +30,7 @@ type Result struct {
 	Modules     []string          `json:"modules"`
 	Environment *Packages         `json:"environment"`
 	Nodes       map[string]string `json:"nodes"` // "" or why the node does not have it
-	Unmet       []string          `json:"unmet"` // what targets need and no node has
+	Unmet       []string          `json:"unmet"` // requirements of targets that no node meets
 	Changed     bool              `json:"changed"`
 	Triggers    *TriggerChanges   `json:"triggers,omitempty"`
 }
@@ -37,8 +38,8 @@ type Result struct {
 // ErrOvertaken ends --watch, which would otherwise take back what another user has deployed.
 var ErrOvertaken = errors.New("somebody else has deployed meanwhile")
 
-// conflictingDeployment gives the deployment if a version of it was refused because another one has become the current one meanwhile. Two jobs may deploy
-// the same commit.
+// conflictingDeployment returns the deployment if a version of it was refused because another one
+// has become the current one meanwhile. Two jobs may deploy the same commit.
 func conflictingDeployment(ctx context.Context, c *client.Client, workspace, name string, refusal error) (now client.Deployment) {
 	if client.IsCode(refusal, client.CodeDeployedMeanwhile) {
 		if doc, err := c.Deployments(ctx, workspace); err == nil {
@@ -77,7 +78,7 @@ func explainError(err error, name string) error {
 // failedPrefix begins what a node says that will not get a version.
 const failedPrefix = "cannot "
 
-// awaitNodes waits until each node offers a version, or has said why it cannot.
+// awaitNodes waits until every node serves version or has reported why it cannot.
 func awaitNodes(ctx context.Context, c *client.Client, workspace string, version client.Deployed, show func(string)) (now client.Deployment, err error) {
 	for {
 		doc, err := c.Deployments(ctx, workspace)
@@ -180,7 +181,7 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 		}
 	}
 	seen.Record(workspace, p.Name, d.Version)
-	if p.single { // one node has it, and its run need not wait for the others
+	if p.single { // one node has it, and the run need not wait for the others
 		return d, nil
 	}
 	now, err := awaitNodes(ctx, c, workspace, d.Deployed, show)
@@ -193,10 +194,10 @@ type TriggerChanges struct {
 	Added   []string          `json:"added"`
 	Removed []string          `json:"removed"`
 	Changed []string          `json:"changed"` // they watch something else
-	Renamed map[string]string `json:"renamed"` // the old names, by the new ones
+	Renamed map[string]string `json:"renamed"` // new name to old name
 }
 
-// FindVersion gives a version of a deployment, which is empty if it is not kept.
+// FindVersion returns a version of a deployment, which is empty if it is not kept.
 func FindVersion(d client.Deployment, number int) client.DeploymentVersion {
 	for _, v := range d.Versions {
 		if v.Version == number {

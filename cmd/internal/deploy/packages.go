@@ -32,8 +32,9 @@ func (p *Packages) String() string {
 	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
 }
 
-// prepare chooses the packages that a project needs, for the nodes that serve the workspace now, and sends those that the mesh does not have. Packages that were
-// chosen for the current version stay as long as the file that names them does.
+// prepare resolves the project's packages for the nodes that currently serve the workspace, and
+// uploads those that the mesh lacks. The packages resolved for the current version are reused as
+// long as the file that lists them is unchanged.
 func (p *Project) prepare(ctx context.Context, c *client.Client, workspace string, current client.Deployment, show func(string)) (*Packages, error) {
 	source := p.packages
 	if source == nil {
@@ -43,7 +44,7 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the nodes: %w", err)
 	}
-	all := installers(nodes.Value.Nodes, workspace)
+	all := installTargets(nodes.Value.Nodes, workspace)
 	if len(all) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves the workspace %s, so nothing can run the code", workspace),
 			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", human.ShellQuote(workspace)))
@@ -67,8 +68,9 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 	return &Packages{spec: text, From: source.From, Packages: spec.Packages(), New: sent}, err
 }
 
-// installers are the nodes that need the packages of a workspace's deployments.
-func installers(nodes []client.Node, workspace string) (all []environment.Target) {
+// installTargets returns a target for each node that needs the packages of a workspace's
+// deployments.
+func installTargets(nodes []client.Node, workspace string) (all []environment.Target) {
 	for _, n := range nodes {
 		if n.Python != "" && n.State != "gone" && n.Workspace == workspace {
 			all = append(all, environment.Target{Python: n.Python, Platform: n.Platform})
@@ -77,7 +79,8 @@ func installers(nodes []client.Node, workspace string) (all []environment.Target
 	return all
 }
 
-// sendWheels downloads those wheels that the mesh does not have, and stores them there. It says how many.
+// sendWheels downloads the wheels that the mesh lacks and uploads them to it. It returns how many
+// it sent.
 func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Wheel, show func(string)) (int, error) {
 	var sent atomic.Int32
 	group, ctx := errgroup.WithContext(ctx)
@@ -110,7 +113,7 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 	return int(sent.Load()), err
 }
 
-// sameJSON tells whether two documents, which may be missing, say the same.
+// sameJSON reports whether two JSON documents, which may be empty, are equivalent.
 func sameJSON(a, b json.RawMessage) bool {
 	var x, y any
 	if len(a) > 0 && json.Unmarshal(a, &x) != nil || len(b) > 0 && json.Unmarshal(b, &y) != nil {

@@ -8,10 +8,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// Packages are chosen for the nodes that will install them, and no other node of the mesh can hold a deployment up.
+// Packages are chosen for the nodes that will install them, and no other node of the mesh can hold
+// a deployment up.
 func TestWhichNodesNeedPackages(t *testing.T) {
 	t.Parallel()
-	got := installers([]client.Node{
+	got := installTargets([]client.Node{
 		{Python: "3.12.1", Platform: "x86_64 musl", Workspace: "default", State: "alive"}, {Python: "3.8.1", Workspace: "old", State: "alive"},
 		{Python: "3.9.1", State: "alive"}, {Workspace: "default", State: "alive"}, {Python: "3.10.1", Workspace: "default", State: "gone"},
 	}, "default")

@@ -18,7 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// isCurrent tells whether the project, with an environment, is the current version of a deployment, and no other one has taken a module of it over.
+// isCurrent reports whether the project, with an environment, is the current version of a
+// deployment, and no other one has taken a module of it over.
 func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
 	i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == d.Version })
 	return i >= 0 && !d.TakenOver && d.Versions[i].Bundle == p.Bundle.Key && sameJSON(d.Versions[i].Environment, spec) && slices.Equal(slices.Sorted(slices.Values(d.Versions[i].Modules)), slices.Sorted(slices.Values(p.Modules)))
@@ -55,8 +56,8 @@ func (w *stringList) UnmarshalTOML(value any) error {
 		all = []any{value}
 	}
 	for _, each := range all {
-		text, isText := each.(string)
-		if !isText {
+		text, isString := each.(string)
+		if !isString {
 			return fmt.Errorf("%v is no text: write [\"a\", \"b\"]", each)
 		}
 		*w = append(*w, text)
@@ -64,7 +65,7 @@ func (w *stringList) UnmarshalTOML(value any) error {
 	return nil
 }
 
-// deploymentName is what the mesh accepts.
+// deploymentName matches the deployment names that the mesh accepts.
 var deploymentName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
@@ -96,7 +97,8 @@ func Stamp(dir string) (string, error) {
 	return bundle.Stamp(dir, bundle.Options{Include: s.Tool.Coflux.Include})
 }
 
-// ReadProject packs the project in a directory. An empty name is replaced by that of the project, or of the directory.
+// ReadProject packs the project in a directory. An empty name is replaced by that of the project,
+// or of the directory.
 func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

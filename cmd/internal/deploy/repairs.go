@@ -54,7 +54,7 @@ func keepsChange(before, repaired, next string) bool {
 	return true
 }
 
-// lineCounts counts equal lines, except blank ones.
+// lineCounts counts the occurrences of each non-blank line.
 func lineCounts(text string) map[string]int {
 	counts := map[string]int{}
 	for line := range strings.Lines(text) {

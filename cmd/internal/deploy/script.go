@@ -43,21 +43,23 @@ func ReadScript(file string) (*Project, error) {
 
 var noModule = regexp.MustCompile(`No module named '(\w+)`)
 
-// ExplainMissingModule says how to send a module that lies beside a single file, if the file cannot be imported without it.
+// ExplainMissingModule says how to send a module that lies beside a single file, if the file cannot
+// be imported without it.
 func (p *Project) ExplainMissingModule(err error) error {
 	found := noModule.FindStringSubmatch(err.Error())
 	if found == nil {
 		return err
 	}
-	for _, beside := range []string{found[1] + ".py", found[1]} {
-		if _, no := os.Stat(filepath.Join(p.Dir, beside)); no == nil {
-			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends one file alone. %s lies beside it: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", beside, human.ShortPath(p.Dir), p.Name))
+	for _, sibling := range []string{found[1] + ".py", found[1]} {
+		if _, no := os.Stat(filepath.Join(p.Dir, sibling)); no == nil {
+			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends one file alone. %s lies beside it: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", sibling, human.ShortPath(p.Dir), p.Name))
 		}
 	}
 	return err
 }
 
-// checkDisplaced tells whether a single file would take the place of a project that is called like it.
+// checkDisplaced reports whether a single file would take the place of a project that is called
+// like it.
 func (p *Project) checkDisplaced(d client.Deployment) error {
 	for _, module := range d.Modules {
 		if p.single && module != p.Name {

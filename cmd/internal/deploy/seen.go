@@ -13,10 +13,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// SeenVersions are the newest versions of deployments that this user has deployed or was told of, by workspace and name. Another user's version that came
-// after it may have changes that the user's files lack.
+// SeenVersions are the newest versions of deployments that this user has deployed or was told of,
+// by workspace and name. Another user's version that came after it may have changes that the user's
+// files lack.
 type SeenVersions struct {
-	file     string // "" where the environment names no place for it: then no user is warned
+	file     string // "" if the environment defines no location, which disables the warning
 	Versions map[string]int
 }
 
@@ -28,7 +29,8 @@ func (s SeenVersions) Record(workspace, name string, version int) {
 	}
 }
 
-// checkOvertaken is an error if the current version of a deployment is by another user, and newer than the one that this user has seen last.
+// checkOvertaken is an error if the current version of a deployment is by another user, and newer
+// than the one that this user has seen last.
 func (s SeenVersions) checkOvertaken(workspace, name string, d client.Deployment, now time.Time) error {
 	seen := s.Versions[workspace+"/"+name]
 	row := func(number int) *client.DeploymentVersion {
@@ -37,7 +39,7 @@ func (s SeenVersions) checkOvertaken(workspace, name string, d client.Deployment
 		}
 		return nil
 	}
-	mine, current := row(seen), row(d.Version) // mine is nil if so many have followed that it is no longer kept
+	mine, current := row(seen), row(d.Version) // mine is nil if it is too old to be retained
 	if seen == 0 || seen >= d.Version || current == nil || current.CreatedBy == nil || mine != nil && mine.CreatedBy != nil && *mine.CreatedBy == *current.CreatedBy {
 		return nil
 	}

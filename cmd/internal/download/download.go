@@ -81,7 +81,8 @@ func (d *Dir) Check(paths []string) error {
 	return nil
 }
 
-// Fetch fetches the files, some at once; done is called for each in the order of the paths. It ends at the first failure.
+// Fetch fetches the files, some at once; done is called for each in the order of the paths. It ends
+// at the first failure.
 func (d *Dir) Fetch(ctx context.Context, paths []string, entries map[string]client.AssetFile, done func(path string)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -129,7 +130,7 @@ func (d *Dir) fetchFile(ctx context.Context, path, key string) error {
 	if err != nil {
 		return err
 	}
-	defer d.root.Remove(part) // renamed by then, unless an error is on its way
+	defer d.root.Remove(part) // already renamed on success
 	sum := sha256.New()
 	_, err = io.Copy(io.MultiWriter(to, sum), content)
 	if err = errors.Join(err, to.Close()); err == nil {

@@ -2,7 +2,8 @@ package e2e
 
 import "testing"
 
-// TestPageSaysWhatIsNotThere: what the page cannot show, and what it could not do, is said, also if the person has gone on meanwhile.
+// TestPageSaysWhatIsNotThere: what the page cannot show, and what it could not do, is said, also if
+// the person has gone on meanwhile.
 func TestPageSaysWhatIsNotThere(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -12,10 +12,11 @@ import (
 	"testing"
 )
 
-// checkerPackage is the npm package that looks for what people with bad eyes, or without a mouse, cannot use.
+// checkerPackage is the npm package that looks for what people with bad eyes, or without a mouse,
+// cannot use.
 const checkerPackage = "axe-core@4.14.1"
 
-// accessibility gives the script of the checker.
+// accessibility returns the script of the checker.
 func accessibility(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -53,7 +54,8 @@ func accessibility(t *testing.T) string {
 	}
 }
 
-// TestEverybodyCanUseThePage looks at all pages of a busy mesh: contrasts, names for readers of the screen, the order of headings and so on.
+// TestEverybodyCanUseThePage looks at all pages of a busy mesh: contrasts, names for readers of the
+// screen, the order of headings and so on.
 func TestEverybodyCanUseThePage(t *testing.T) {
 	slow(t)
 	t.Parallel()

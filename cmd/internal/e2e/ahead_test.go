@@ -2,7 +2,8 @@ package e2e
 
 import "testing"
 
-// TestPlanningOnThePage makes a schedule on the page, sees it in the next 24 hours, and pauses everything for maintenance.
+// TestPlanningOnThePage makes a schedule on the page, sees it in the next 24 hours, and pauses
+// everything for maintenance.
 func TestPlanningOnThePage(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -81,8 +81,9 @@ func assetsMade(run *client.Run) map[string]string {
 	return made
 }
 
-// TestAssets has assets of many files made, passed between nodes and taken apart, read and downloaded through any node: when the
-// node that made them is gone, when the run that made them is packed, and after the whole mesh has started again.
+// TestAssets has assets of many files made, passed between nodes and taken apart, read and
+// downloaded through any node: when the node that made them is gone, when the run that made them is
+// packed, and after the whole mesh has started again.
 func TestAssets(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -116,7 +117,7 @@ func TestAssets(t *testing.T) {
 	m.downloads(m.nodes[2], made["first"], "first", files)
 	m.nodes[1].start()
 	m.ready()
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if m.packedRuns(n) != 1 {
 			return "the run is not packed"
 		}

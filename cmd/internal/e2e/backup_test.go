@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestBackup saves a mesh while it works, twice, ends it with kill -9, and goes on in a new one that is made of the backups.
+// TestBackup saves a mesh while it works, twice, ends it with kill -9, and goes on in a new one
+// that is made of the backups.
 func TestBackup(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -34,7 +35,7 @@ func TestBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	want[keyed] = `"keyed"`
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if m.packedRuns(n) < 8 {
 			return "the runs are not packed"
 		}

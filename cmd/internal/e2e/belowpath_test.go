@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestPageBelowAPath: behind a proxy that has the mesh below a path, the page, its logins, its live streams and the command line work.
+// TestPageBelowAPath: behind a proxy that has the mesh below a path, the page, its logins, its live
+// streams and the command line work.
 func TestPageBelowAPath(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -36,8 +36,8 @@ func randomFile(t *testing.T, path string, mib int) (key string) {
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// TestBlobFaults has a holder killed while a file is copied to it, and a writer while it writes; bits that rot on a holder are never
-// given out.
+// TestBlobFaults has a holder killed while a file is copied to it, and a writer while it writes;
+// bits that rot on a holder are never given out.
 func TestBlobFaults(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -100,7 +100,7 @@ func TestBlobFaults(t *testing.T) {
 // writing waits until a node has begun to write a blob.
 func (n *node) writing() {
 	n.m.t.Helper()
-	await(n.m.t, patience, func() string {
+	await(n.m.t, waitTimeout, func() string {
 		files, _ := filepath.Glob(filepath.Join(n.dir, "blobs", "tmp", "*"))
 		for _, f := range files {
 			if info, err := os.Stat(f); err == nil && info.Size() > 8<<20 {
@@ -130,13 +130,13 @@ func (n *node) same(key, file string) {
 func (n *node) cliStarted(args ...string) func() output {
 	done := make(chan output, 1)
 	go func() {
-		done <- exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host()}, patience, "coflux", args...)
+		done <- exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)
 	}()
 	return func() output {
 		select {
 		case o := <-done:
 			return o
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			n.m.t.Errorf("coflux %v does not end", args)
 			return output{}
 		}

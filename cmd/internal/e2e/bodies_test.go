@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// flows is the module that the nodes of a mesh serve. Each body writes a line at its start and at its end, outside the
-// engine, with the token that its caller gave it. A gate is a file that a body waits for.
+// flows is the module that the nodes of a mesh serve. Each body writes a line at its start and at
+// its end, outside the engine, with the token that its caller gave it. A gate is a file that a body
+// waits for.
 const flows = `
 import json, os, subprocess, time
 from coflux import suspense, task, workflow, _context
@@ -263,7 +264,7 @@ func (m *mesh) counts() (started, ended map[string]int) {
 // begun waits for the body of a token to begin and returns its first line.
 func (m *mesh) begun(token string) (line effect) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		for _, e := range m.effects() {
 			if e.Token == token && e.Event == "start" {
 				line = e

@@ -17,8 +17,9 @@ import (
 	"github.com/coder/websocket/wsjson"
 )
 
-// chromium returns the path of the browser. COFLUX_BROWSER names one that must exist, or is "none" to
-// skip the rest of each test that needs one. .ci/browser runs the tests that call this or openTab.
+// chromium returns the path of the browser. COFLUX_BROWSER names one that must exist, or is "none"
+// to skip the rest of each test that needs one. .ci/browser runs the tests that call this or
+// openTab.
 func chromium(t *testing.T) string {
 	t.Helper()
 	named := os.Getenv("COFLUX_BROWSER")
@@ -55,7 +56,7 @@ func openTab(t *testing.T, url string, flags ...string) *tab {
 		<-p.done
 	})
 	var socket string
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		socket = pageSocket(filepath.Join(dir, "DevToolsActivePort"), url)
 		if socket == "" {
 			return "the browser has not opened the page"
@@ -98,7 +99,7 @@ func pageSocket(portFile, url string) string {
 // call has the browser do something. What its page complains about meanwhile is kept in mistakes.
 func (b *tab) call(method string, params map[string]any) json.RawMessage {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(b.t.Context(), waitTimeout)
 	defer cancel()
 	b.asks++
 	if err := wsjson.Write(ctx, b.conn, map[string]any{"id": b.asks, "method": method, "params": params}); err != nil {
@@ -146,7 +147,7 @@ func (b *tab) eval(expression string) string {
 // shows waits until the page shows all of the texts.
 func (b *tab) shows(texts ...string) {
 	b.t.Helper()
-	await(b.t, patience, func() string {
+	await(b.t, waitTimeout, func() string {
 		page := b.eval(`document.body ? document.body.innerText : ""`)
 		for _, text := range texts {
 			if !strings.Contains(page, text) {
@@ -220,7 +221,7 @@ func TestFirstStepsInABrowser(t *testing.T) {
 	page.shows("Your first run, in three steps", "worker --watch first_steps")
 	m.write("first_steps.py", page.eval(`document.querySelector(".welcome pre").textContent`))
 	m.worker(n.host(), "first_steps")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		done := page.eval(`document.querySelector(".welcome .primary")?.click(); document.querySelectorAll(".welcome .done").length`)
 		if done != "3" {
 			return done + " steps are done"
@@ -235,7 +236,7 @@ func (b *tab) lists(n *node) {
 	run := n.said("^R", "submit", "keeping/pass_on", "3", `"<i>n</i>"`)
 	b.eval(`location.hash = "#/run/` + run + `"`)
 	b.shows(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
-	await(b.t, patience, func() string {
+	await(b.t, waitTimeout, func() string {
 		if b.eval(`document.querySelectorAll(".answers [data-asset] button").forEach((x) => x.click()); document.querySelectorAll(".answers [data-asset]").length`) != "2" {
 			return "the assets are not there"
 		}
@@ -243,7 +244,7 @@ func (b *tab) lists(n *node) {
 	})
 	b.shows("d1/f1.txt", "all/d2/f2.txt", "11 bytes")
 	b.eval(`fetch(document.querySelector("[data-asset] li a").href).then((r) => r.text()).then((text) => { document.title = text; })`)
-	await(b.t, patience, func() string {
+	await(b.t, waitTimeout, func() string {
 		if title := b.eval("document.title"); !strings.Contains(title, "<i>n</i> 0") {
 			return "the link leads to " + title
 		}
@@ -271,7 +272,7 @@ func (b *tab) answers(n *node) {
 		b.t.Errorf("the answer is %s", got)
 	}
 	second := ask()
-	await(b.t, patience, func() string {
+	await(b.t, waitTimeout, func() string {
 		if b.eval(`document.querySelector("form[data-input='`+second+`/i1'] .dismiss")?.click() ?? document.querySelectorAll("form").length`) != "1" {
 			return "the question is not there"
 		}

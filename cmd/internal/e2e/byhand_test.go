@@ -15,7 +15,7 @@ import (
 // cli runs the command line against a node, as a user does.
 func (n *node) cli(args ...string) output {
 	n.m.t.Helper()
-	return exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host(), "COFLUX_TOKEN=" + n.m.token}, patience, "coflux", args...)
+	return exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host(), "COFLUX_TOKEN=" + n.m.token}, waitTimeout, "coflux", args...)
 }
 
 // said checks what a command said on stdout, and its exit status 0.
@@ -55,7 +55,7 @@ func TestByHand(t *testing.T) {
 	n.said(`(?m)^`+run+` +example1\.repo/my_workflow .* completed +2$`, "runs", "list")
 	n.said(`^● 1:1 `, "runs", "inspect", "--wait", run)
 	n.said(`(?m) STDOUT  ?Hello, Joe!$`, "logs", run)
-	await(t, patience, func() string { // a slot is given back when the process is gone
+	await(t, waitTimeout, func() string { // a slot is given back when the process is gone
 		if o := n.cli("nodes"); !regexp.MustCompile(`(?m)^n1 \* +127\.0\.0\.1:\d+ +leader +alive +\S+ +0/\d+ +cpu 0/.+ +example1\.repo, flows$`).MatchString(o.stdout) {
 			return "coflux nodes: " + o.String()
 		}
@@ -84,7 +84,7 @@ func (m *mesh) byHandWatched(n *node) {
 	t.Helper()
 	run := document[struct{ RunID, StepID, ExecutionID string }](n, "submit", "--no-wait", "flows/talk", `"a"`, `"talk"`).RunID
 	follow := launch(t, filepath.Join(m.dir, "follow"), m.dir, []string{bin + "/coflux", "--host", n.host(), "logs", "-f", run})
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "begin a") {
 			return "logs -f does not show the line of a run that goes on"
 		}
@@ -94,7 +94,7 @@ func (m *mesh) byHandWatched(n *node) {
 		t.Errorf("the result of a run that goes on: %s", o)
 	}
 	m.open("talk")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "end a") {
 			return "logs -f does not show the last line"
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A schedule that is due every second starts nothing while each day is free, and starts when its calendar gets working days.
+// A schedule that is due every second starts nothing while each day is free, and starts when its
+// calendar gets working days.
 func TestAScheduleFollowsItsCalendar(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -37,7 +38,7 @@ func TestAScheduleFollowsItsCalendar(t *testing.T) {
 	if err := c.SetCalendar(ctx, "bank", map[string]any{"forget": []string{"a.ics"}}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if doc, err := c.Schedules(ctx, m.workspace); err != nil || len(doc.Value["s"].Past) == 0 || doc.Value["s"].Past[0].RunID == nil {
 			return "no run was started: " + string(doc.Raw)
 		}

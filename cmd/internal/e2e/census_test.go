@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// marked lists the living processes that belong to boots of the nodes with these ids: executors, what they started, and
-// guards. Zombies have no environment any more and are not listed.
+// marked lists the living processes that belong to boots of the nodes with these ids: executors,
+// what they started, and guards. Zombies have no environment any more and are not listed.
 func marked(ids ...string) (pids []int) {
 	files, err := filepath.Glob("/proc/[0-9]*/environ")
 	if err != nil {
@@ -62,7 +62,7 @@ func guards(id string) []int {
 	return slices.DeleteFunc(withEnv(id, "COFLUX_GUARD_BOOT="+id+"/"), func(pid int) bool { return slices.Contains(executors, pid) })
 }
 
-// alive tells whether a process exists and is no zombie.
+// alive reports whether a process exists and is no zombie.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -72,8 +72,8 @@ func alive(pid int) bool {
 	return !strings.HasPrefix(rest, "Z") && !strings.HasPrefix(rest, "X")
 }
 
-// bury sees that nothing of the mesh stays behind once all its nodes are dead: bodies end by themselves; a guard tries
-// for a while to tell the peers, and is spared that.
+// bury sees that nothing of the mesh stays behind once all its nodes are dead: bodies end by
+// themselves; a guard tries for a while to tell the peers, and is spared that.
 func (m *mesh) bury() {
 	m.t.Helper()
 	var ids []string

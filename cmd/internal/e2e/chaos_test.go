@@ -19,7 +19,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// chaosTime is how long faults are made, if COFLUX_CHAOS_TIME (a duration) does not say otherwise; chaosCalm is in how much time after them everything has to come to rest.
+// chaosTime is how long faults are made, if COFLUX_CHAOS_TIME (a duration) does not say otherwise;
+// chaosCalm is in how much time after them everything has to come to rest.
 const (
 	chaosTime = 2 * time.Minute
 	chaosCalm = 30 * time.Second
@@ -37,8 +38,8 @@ type chaos struct {
 	ops, faults atomic.Int64
 }
 
-// TestChaos submits, reads and cancels through all nodes while nodes are killed, stopped and restarted at random. The
-// seed decides who does what; COFLUX_SEED repeats one.
+// TestChaos submits, reads and cancels through all nodes while nodes are killed, stopped and
+// restarted at random. The seed decides who does what; COFLUX_SEED repeats one.
 func TestChaos(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -82,7 +83,7 @@ func (c *chaos) rest() {
 	}
 	m.ready()
 	healed := time.Now()
-	m.settle(chaosCalm + patience)
+	m.settle(chaosCalm + waitTimeout)
 	if took := time.Since(healed); took > chaosCalm {
 		t.Errorf("everything came to rest only %s after the last fault (I7)", took)
 	}
@@ -116,8 +117,8 @@ func (c *chaos) wait(d time.Duration) bool {
 }
 
 // upTo is a random time.
-func upTo(r *rand.Rand, least, most time.Duration) time.Duration {
-	return least + time.Duration(r.Int64N(int64(most-least)))
+func upTo(r *rand.Rand, minimum, limit time.Duration) time.Duration {
+	return minimum + time.Duration(r.Int64N(int64(limit-minimum)))
 }
 
 // nemesis makes faults until the time is over.
@@ -161,14 +162,15 @@ func (c *chaos) nemesis(r *rand.Rand) {
 	}
 }
 
-// putBack starts a node with an older copy of its data directory, once the others have seen what it lacks.
+// putBack starts a node with an older copy of its data directory, once the others have seen what it
+// lacks.
 func (c *chaos) putBack(n *node, r *rand.Rand) {
 	t := c.m.t
 	n.killed()
 	back, life := n.copied(), n.life(n)
 	n.start()
 	for _, other := range c.m.others(n) {
-		await(t, patience, func() string { return other.sawLife(n, life) })
+		await(t, waitTimeout, func() string { return other.sawLife(n, life) })
 	}
 	c.wait(upTo(r, 0, 2*time.Second))
 	n.killed()

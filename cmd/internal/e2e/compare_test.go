@@ -21,7 +21,8 @@ def train(rate, fails=False):
     return [rate]
 `
 
-// TestComparingRuns: a run stands beside the last one that went well, or another one that a person chooses, with both in one chart.
+// TestComparingRuns: a run stands beside the last one that went well, or another one that a person
+// chooses, with both in one chart.
 func TestComparingRuns(t *testing.T) {
 	slow(t)
 	t.Parallel()

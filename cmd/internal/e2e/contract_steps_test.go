@@ -107,7 +107,7 @@ func (s *scenario) execute(line, host string) *step {
 	if argv[0] != "python3" {
 		argv[0] = filepath.Join(s.programs.bin, argv[0])
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 2*waitTimeout)
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -165,7 +165,7 @@ func (s *scenario) send(line, body string, header ...string) *step {
 // roundTrip sends a node a request with a JSON body, and headers given as pairs of name and value.
 func roundTrip(n *node, method, target, body string, header ...string) *step {
 	n.m.t.Helper()
-	ctx, cancel := context.WithTimeout(n.m.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(n.m.t.Context(), 2*waitTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+n.host()+target, strings.NewReader(body))
 	if err != nil {
@@ -199,7 +199,7 @@ func (s *scenario) request(lines ...string) (last *step) {
 func (s *scenario) until(line, pattern string) (match string) {
 	s.t.Helper()
 	want := regexp.MustCompile(s.expand(pattern))
-	await(s.t, patience, func() string {
+	await(s.t, waitTimeout, func() string {
 		r := s.send(line, "")
 		m := want.FindStringSubmatch(compact(r.stdout))
 		if r.status != http.StatusOK || m == nil {
@@ -236,8 +236,9 @@ func (s *scenario) finished(name string) {
 // pollsOfAWait is the number of polls after which a program counts as waiting for a run.
 const pollsOfAWait = 3
 
-// blocks records whether a program waits for a run of shop/gated, which cannot end while its gate is
-// closed. The program either submits that run with the argument {gate}, or gets its id as {running}.
+// blocks records whether a program waits for a run of shop/gated, which cannot end while its gate
+// is closed. The program either submits that run with the argument {gate}, or gets its id as
+// {running}.
 //
 // No timer decides. A proxy lets the program's long polls return at once, and opens the gate when
 // the program keeps polling. So a program that ends while the gate is closed has not waited.
@@ -247,7 +248,7 @@ func (s *scenario) blocks(line string) {
 	gate := "g" + strconv.Itoa(s.gates)
 	command := strings.ReplaceAll(line, "{gate}", gate)
 	started := func() {
-		await(s.t, patience, func() string {
+		await(s.t, waitTimeout, func() string {
 			if _, err := os.Stat(filepath.Join(s.code, "started-"+gate)); err != nil {
 				return line + ": the run has not started"
 			}
@@ -284,7 +285,7 @@ func (s *scenario) blocks(line string) {
 		}
 	}})
 	defer proxy.Close()
-	defer time.AfterFunc(patience, open).Stop() // for a program that waits in another way
+	defer time.AfterFunc(waitTimeout, open).Stop() // for a program that waits in another way
 
 	st := s.record(line, s.execute(command, proxy.Listener.Addr().String()))
 	st.facts["waits for the run"] = strconv.FormatBool(opened.Load())
@@ -322,8 +323,8 @@ func (s *scenario) transcript() (all contract.Transcript) {
 }
 
 var (
-	// stableField matches the JSON fields whose values are the same in every run of the scenario, on
-	// every machine. Of other strings and numbers, only the type is recorded.
+	// stableField matches the JSON fields whose values are the same in every run of the scenario,
+	// on every machine. Of other strings and numbers, only the type is recorded.
 	stableField = regexp.MustCompile(`^(` + strings.Join([]string{
 		"type", "kind", "status", "state", "role", "error", "level", "outcome", "name", "module", "target", "workflow",
 		"title", "template", "attempt", "priority", "limit", "size", "path", "blobKey", "default", "cron", "every",
@@ -331,7 +332,8 @@ var (
 		"keepMs", "keepRuns", "keepBytes", "archiveAfterMs", "backoffMin", "backoffMax", "totalCount", "totalSize", "instruction",
 		"steps", "stepNumber", "date", "weekend", "what", "slots",
 	}, "|") + `)$`)
-	// userData matches the fields that hold the scenario's own values, which are stable at any depth.
+	// userData matches the fields that hold the scenario's own values, which are stable at any
+	// depth.
 	userData = regexp.MustCompile(`^(data|labels|requires|parameters)$`)
 	// racyField matches the fields whose content depends on timing: measurements that may not have
 	// arrived yet, and the calls that an execution happened to wait for.
@@ -340,7 +342,7 @@ var (
 	namedID = regexp.MustCompile(`^\{\w+\}[\w:/]*$`)
 )
 
-// flatten adds a fact for a JSON value at path, and for everything in it.
+// flatten adds a fact for a JSON value at path, and foreverything in it.
 func flatten(facts contract.Facts, path, field string, value any, exact bool) {
 	if racyField.MatchString(field) {
 		return

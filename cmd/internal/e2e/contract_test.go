@@ -256,7 +256,7 @@ func (s *scenario) outage() {
 	for _, n := range others {
 		n.killed()
 	}
-	await(s.t, patience, func() string {
+	await(s.t, waitTimeout, func() string {
 		if r := s.send("GET /api/nodes", ""); !strings.Contains(compact(r.stdout), `"quorum":false`) {
 			return "the node still reports a majority: " + r.stdout
 		}
@@ -265,6 +265,6 @@ func (s *scenario) outage() {
 	s.record("without a majority: coflux nodes", s.execute("coflux nodes", s.node.host()))
 	s.record("without a majority: GET /readyz", s.send("GET /readyz", ""))
 	s.node.signal(s.t, syscall.SIGTERM)
-	s.record("coflux-node after SIGTERM", &step{status: s.node.wait(s.t, patience)})
+	s.record("coflux-node after SIGTERM", &step{status: s.node.wait(s.t, waitTimeout)})
 	s.record("without a node: coflux runs list -o json", s.execute("coflux runs list -o json", s.node.host()))
 }

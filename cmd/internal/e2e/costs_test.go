@@ -50,7 +50,8 @@ client = coflux.Client(sys.argv[1])
 print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory_highest > 190 << 20], client.costs("node", since="1d")[0].runs)
 `
 
-// TestCosts: what tasks use is measured, shown everywhere, kept in the archive, and holds back what would not fit.
+// TestCosts: what tasks use is measured, shown everywhere, kept in the archive, and holds back what
+// would not fit.
 func TestCosts(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -66,7 +67,7 @@ func TestCosts(t *testing.T) {
 	n.said("", "schedules", "create", "nightly", "costly/outer", folder, "--cron", "0 3 * * *")
 	n.said("", "schedules", "run", "nightly")
 	awaits := func(text string, args ...string) {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if out := n.said("", args...); !strings.Contains(out, text) {
 				return out
 			}
@@ -112,7 +113,7 @@ func TestCosts(t *testing.T) {
 	}
 
 	n.said("", "history", "set", "--mesh", "--archive-after", "1s")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if w := document[client.History](n, "history").Workspaces[m.workspace]; w == nil || w.Runs < 3 {
 			return "the runs are not archived"
 		}

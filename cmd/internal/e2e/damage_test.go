@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// flipAll changes a bit in each place where a text stands in a file. It writes in place: a process that has mapped the file sees it.
+// flipAll changes a bit in each place where a text stands in a file. It writes in place: a process
+// that has mapped the file sees it.
 func flipAll(t *testing.T, file, text string) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
@@ -53,7 +54,8 @@ func cutLog(t *testing.T, n *node) {
 	}
 }
 
-// TestDamagedNodeComesBack flips a bit in the log of the node that the mesh began with and that leads.
+// TestDamagedNodeComesBack flips a bit in the log of the node that the mesh began with and that
+// leads.
 func TestDamagedNodeComesBack(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -63,7 +65,8 @@ func TestDamagedNodeComesBack(t *testing.T) {
 	m.comesBack(victim, func() { flipAll(t, filepath.Join(victim.dir, "raft", "log.db"), "flip-me") })
 }
 
-// TestRolledBackNodeComesBack puts a copy of a data directory back that was taken before the node's last start.
+// TestRolledBackNodeComesBack puts a copy of a data directory back that was taken before the node's
+// last start.
 func TestRolledBackNodeComesBack(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -71,19 +74,20 @@ func TestRolledBackNodeComesBack(t *testing.T) {
 	rest := m.others(m.leader())
 	victim, other := rest[0], rest[1]
 	m.value(victim, m.submit(victim, "single", "copied", ""))
-	m.settle(patience)
+	m.settle(waitTimeout)
 	victim.killed()
 	back, life := victim.copied(), victim.life(victim)
 	victim.start()
 	m.ready()
-	await(t, patience, func() string { return other.sawLife(victim, life) })
+	await(t, waitTimeout, func() string { return other.sawLife(victim, life) })
 	m.comesBack(victim, back)
 	if log, _ := os.ReadFile(victim.log); !bytes.Contains(log, []byte("the node has been started since, and this log does not know of it")) {
 		t.Errorf("the log of %s does not say why:\n%s", victim.name, victim.tail(20))
 	}
 }
 
-// copied copies the data directory of a node that is down; what it returns puts the copy in its place.
+// copied copies the data directory of a node that is down; what it returns puts the copy in its
+// place.
 func (n *node) copied() (back func()) {
 	n.m.t.Helper()
 	to := n.dir + ".copy"
@@ -113,13 +117,14 @@ func (n *node) lineage() (l lineage) {
 	return l
 }
 
-// life is the last start with which a node took part, as another one (or itself) has written it down.
+// life is the last start with which a node took part, as another one (or itself) has written it
+// down.
 func (n *node) life(of *node) string { return n.lineage().Seen[of.id].Boot }
 
 // knowsPeers waits until a node has written down where the others are.
 func (n *node) knowsPeers() {
 	n.m.t.Helper()
-	await(n.m.t, patience, func() string {
+	await(n.m.t, waitTimeout, func() string {
 		if len(n.lineage().Peers) < len(n.m.nodes)-1 {
 			return "the node has not written down where the others are"
 		}
@@ -135,8 +140,8 @@ func (n *node) sawLife(other *node, after string) string {
 	return ""
 }
 
-// TestRunningLeaderFindsDamage damages the log under the running leader, which notices when it sends a node what that one
-// has missed: it stops, and comes back in the same process.
+// TestRunningLeaderFindsDamage damages the log under the running leader, which notices when it
+// sends a node what that one has missed: it stops, and comes back in the same process.
 func TestRunningLeaderFindsDamage(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -166,7 +171,7 @@ func TestRunningLeaderFindsDamage(t *testing.T) {
 		m.value(n, want)
 		m.value(n, m.submit(n, "parent", "late-"+n.name, ""))
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 }
 
@@ -185,8 +190,8 @@ func (m *mesh) leads(n *node) {
 	m.t.Fatalf("%s never leads", n.name)
 }
 
-// comesBack damages a node that is killed. It comes back under another id and votes in the place of the old one, which is
-// gone; what was there before is there, and the node works.
+// comesBack damages a node that is killed. It comes back under another id and votes in the place of
+// the old one, which is gone; what was there before is there, and the node works.
 func (m *mesh) comesBack(victim *node, damage func()) {
 	m.t.Helper()
 	t := m.t
@@ -199,7 +204,7 @@ func (m *mesh) comesBack(victim *node, damage func()) {
 	said := m.talksOn(victim, "talk"+old)
 	rest[0].said(`(?s)begin talk.*end talk`, "logs", said) // what was shown once stays; what nobody has seen may be half a second behind
 	big := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
-	m.settle(patience)
+	m.settle(waitTimeout)
 	victim.knowsPeers()
 	victim.killed()
 	damage()
@@ -227,16 +232,17 @@ func (m *mesh) comesBack(victim *node, damage func()) {
 	}
 	m.value(rest[0], m.submit(victim, "parent", fmt.Sprintf("through%d", victim.starts.Load()), ""))
 	m.talksOn(victim, "again"+old)
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// talksOn gives runs that talk to the mesh until one is run by the given node, and returns that one.
+// talksOn gives runs that talk to the mesh until one is run by the given node, and returns that
+// one.
 func (m *mesh) talksOn(n *node, token string) string {
 	m.t.Helper()
 	for i := range 100 {
 		run := m.submit(n, "talk", fmt.Sprintf("%s.%d", token, i), "")
-		if _, err := m.result(n, run, patience); err != nil {
+		if _, err := m.result(n, run, waitTimeout); err != nil {
 			m.t.Fatal(err)
 		}
 		if _, x := m.document(n, run).Steps[run+":1"].Latest(); x.Node != nil && *x.Node == n.name {
@@ -250,7 +256,7 @@ func (m *mesh) talksOn(n *node, token string) string {
 // forgotten waits until no node lists an id any more.
 func (m *mesh) forgotten(id string) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		for _, n := range m.running() {
 			doc, err := n.client.Nodes(m.t.Context())
 			if err != nil {
@@ -273,7 +279,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	m := startMesh(t, 3)
 	run := m.submit(m.nodes[0], "single", "before", "")
 	m.value(m.nodes[0], run)
-	m.settle(patience)
+	m.settle(waitTimeout)
 	down := m.nodes[:2]
 	for _, n := range down {
 		n.killed()

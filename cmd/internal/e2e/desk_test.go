@@ -138,7 +138,8 @@ func (b *tab) usable(axe, view string) {
 	}
 }
 
-// TestDesk has a colleague and the holder of a link use the desk of a mesh that a proxy has below a path.
+// TestDesk has a colleague and the holder of a link use the desk of a mesh that a proxy has below a
+// path.
 func TestDesk(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -204,7 +205,7 @@ func TestDesk(t *testing.T) {
 	page.shows("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "ä\t2")
 	page.usable(axe, "result")
 	var mail string
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if len(mails) == 0 {
 			return "no mail has come"
 		}
@@ -215,7 +216,7 @@ func TestDesk(t *testing.T) {
 	if !strings.Contains(mail, "Subject: Monthly report is done") || !strings.HasPrefix(link, proxy.URL+"/flows/do/") {
 		t.Fatal(mail)
 	}
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if m.packedRuns(n) < 2 {
 			return "the runs are not archived"
 		}

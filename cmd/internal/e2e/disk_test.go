@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// smallDisk gives a node that is not there yet a disk of its own, in memory, or skips the test where that is not possible.
+// smallDisk gives a node that is not there yet a disk of its own, in memory, or skips the test
+// where that is not possible.
 func (m *mesh) smallDisk(name string, mib int) {
 	m.t.Helper()
 	if os.Geteuid() != 0 {
@@ -56,7 +57,8 @@ func (n *node) freeing() {
 	}
 }
 
-// TestFullDisks fills the disks of one node and of all: first down to the reserve, then to the last byte.
+// TestFullDisks fills the disks of one node and of all: first down to the reserve, then to the last
+// byte.
 func TestFullDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -71,18 +73,19 @@ func TestFullDisks(t *testing.T) {
 		t.Helper()
 		token += strings.Repeat("v", 50_000)
 		run := m.submit(n, "single", token, "")
-		if _, err := m.result(n, run, patience); err != nil {
+		if _, err := m.result(n, run, waitTimeout); err != nil {
 			t.Fatal(err)
 		}
 		n.said(token[:1000], "runs", "result", run)
 	}
 	large(m.nodes[0], "before")
 
-	// The leader's disk: the lead goes to a node with room, all goes on, and bulk is kept elsewhere.
+	// The leader's disk: the lead goes to a node with room, all goes on, and bulk is kept
+	// elsewhere.
 	first := m.leader()
 	rest := m.others(first)
 	first.fill(reserve - 5<<20)
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if m.leader() == first {
 			return "a node without room leads"
 		}
@@ -101,7 +104,7 @@ func TestFullDisks(t *testing.T) {
 		t.Error(o)
 	}
 	rest[0].said(`^[0-9a-f]{64}`, "blobs", "put", file)
-	m.settle(patience)
+	m.settle(waitTimeout)
 
 	// All disks: nothing new is begun, what runs goes on, what was is read.
 	held := m.submit(m.nodes[1], "single", "held", "held")
@@ -110,7 +113,7 @@ func TestFullDisks(t *testing.T) {
 		n.fill(reserve - 5<<20)
 	}
 	for _, n := range m.nodes {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			_, err := m.try(t.Context(), n, "single", fmt.Sprintf("refused%s.%d", n.name, time.Now().UnixNano()), "")
 			if err == nil || !strings.Contains(err.Error(), "too few voting nodes have room on their disks") {
 				return fmt.Sprintf("not refused: %v", err)
@@ -127,7 +130,7 @@ func TestFullDisks(t *testing.T) {
 	}
 	freed := time.Now()
 	for _, n := range m.nodes {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if _, err := m.try(t.Context(), n, "single", fmt.Sprintf("again%s.%d", n.name, time.Now().UnixNano()), ""); err != nil {
 				return err.Error()
 			}
@@ -136,20 +139,21 @@ func TestFullDisks(t *testing.T) {
 	}
 	t.Logf("new runs were accepted by all nodes %s after there was room again", time.Since(freed).Round(time.Millisecond))
 
-	// To the last byte, one node after the other: nobody dies, nothing that was acknowledged is lost.
+	// To the last byte, one node after the other: nobody dies, nothing that was acknowledged is
+	// lost.
 	for i, n := range m.nodes {
 		n.fill(0)
 		for k := range 20 {
 			run, err := m.trigger(t.Context(), m.others(n), "parent", fmt.Sprintf("last%d.%d", i, k), "")
 			if err == nil {
-				_, err = m.result(m.others(n)[0], run, patience)
+				_, err = m.result(m.others(n)[0], run, waitTimeout)
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
 		// It is behind, says so and why, and clients notice nothing.
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if err := n.client.Readyz(t.Context()); err == nil || !strings.Contains(err.Error(), "the disk is full") {
 				return fmt.Sprintf("%s is ready, or says something else: %v", n.name, err)
 			}
@@ -167,6 +171,6 @@ func TestFullDisks(t *testing.T) {
 		}
 	}
 	large(m.nodes[0], "after")
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }

@@ -104,7 +104,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 	m.ready()
 	inspect := func(name, want string) (run, text string) {
 		run = submitted(n, "divergent/"+name)
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if text = n.cli("runs", "inspect", run).stdout; !strings.Contains(text, want) {
 				return name + " shows no " + want + ":\n" + text
 			}

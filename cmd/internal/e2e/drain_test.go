@@ -25,8 +25,9 @@ def stays(token):
     return moves.fn(token)
 `
 
-// TestAStoppingNodeWithAQuestion stops nodes that may wait for what they run for ever. A durable run that waits for a person goes on
-// elsewhere. For another one the node says what it waits for, until a second signal ends it.
+// TestAStoppingNodeWithAQuestion stops nodes that may wait for what they run forever. A durable run
+// that waits for a person goes on elsewhere. For another one the node says what it waits for, until
+// a second signal ends it.
 func TestAStoppingNodeWithAQuestion(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -52,7 +53,7 @@ func TestAStoppingNodeWithAQuestion(t *testing.T) {
 	at = m.where(m.begun("plain"))
 	question = other.pending(run)
 	at.signal(t, syscall.SIGTERM)
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(at.log); strings.Contains(string(text), "waits for an answer to input "+question) {
 			return ""
 		}

@@ -13,11 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// durableSteps is how many steps the workflow of TestDurable makes, each followed by the loss of what runs it.
+// durableSteps is how many steps the workflow of TestDurable makes, each followed by the loss of
+// what runs it.
 const durableSteps = 10
 
-// TestDurable runs a durable workflow of ten steps. After each of them what runs the workflow is killed: the node, or the
-// process alone. It goes on with the next step each time, and no step is run twice.
+// TestDurable runs a durable workflow of ten steps. After each of them what runs the workflow is
+// killed: the node, or the process alone. It goes on with the next step each time, and no step is
+// run twice.
 func TestDurable(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -60,7 +62,8 @@ func TestDurable(t *testing.T) {
 	}
 }
 
-// TestDurableGivesUp kills the process of a durable workflow that comes no further: the third loss ends it, with a sentence.
+// TestDurableGivesUp kills the process of a durable workflow that comes no further: the third loss
+// ends it, with a sentence.
 func TestDurableGivesUp(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
@@ -68,7 +71,7 @@ func TestDurableGivesUp(t *testing.T) {
 	run := m.tunnel(n, "stuck", 3)
 	for attempt := 1; attempt <= 4; attempt++ { // the first one completes a step
 		var body effect
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			for _, e := range m.effects() {
 				if e.Event == "dug" && e.Execution == fmt.Sprintf("%s:1:%d", run, attempt) {
 					body = e
@@ -81,7 +84,7 @@ func TestDurableGivesUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r, err := m.result(n, run, patience)
+	r, err := m.result(n, run, waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,8 +114,9 @@ def errand(token):
         return [got, "abandoned"]
 `
 
-// TestDurableSurvivesTheNodeOfItsTask kills the node on which a task of a durable workflow runs, while the workflow waits on another
-// one. The run was submitted with nothing but its name and arguments. The task is called again; one with restart=False is not.
+// TestDurableSurvivesTheNodeOfItsTask kills the node on which a task of a durable workflow runs,
+// while the workflow waits on another one. The run was submitted with nothing but its name and
+// arguments. The task is called again; one with restart=False is not.
 func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -137,7 +141,7 @@ func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 		}
 	}
 	m.where(task).killed()
-	await(t, patience, func() string { // its body dies a moment later, and must not go through the gate
+	await(t, waitTimeout, func() string { // its body dies a moment later, and must not go through the gate
 		if alive(task.PID) {
 			return "the body of the dead node is alive"
 		}
@@ -161,10 +165,11 @@ func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 	}
 }
 
-// dug waits until the workflow has got the result of its step k, and gives the latest line that says so.
+// dug waits until the workflow has got the result of its step k, and gives the latest line that
+// says so.
 func (m *mesh) dug(token string, k int) (line effect) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		line = effect{}
 		for _, e := range m.effects() {
 			if e.Token == token && e.Event == "dug" && e.Value == strconv.Itoa(k) {

@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestLeaderDiesWhileChildRuns kills the leader while a child runs on a node that stays: the run completes, each body once.
+// TestLeaderDiesWhileChildRuns kills the leader while a child runs on a node that stays: the run
+// completes, each body once.
 func TestLeaderDiesWhileChildRuns(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -47,11 +48,12 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 			t.Errorf("%s: the later run's value is %s", n.name, got)
 		}
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// TestFailoverTimes measures how long nobody takes submissions when the leader goes, and until all know of it. The bounds are for a machine that is busy with other things.
+// TestFailoverTimes measures how long nobody takes submissions when the leader goes, and until all
+// know of it. The bounds are for a machine that is busy with other things.
 func TestFailoverTimes(t *testing.T) {
 	slow(t)
 	m := startMesh(t, 3)
@@ -67,7 +69,7 @@ func TestFailoverTimes(t *testing.T) {
 	} {
 		var gaps, known []time.Duration
 		for i := range tt.trials {
-			m.settle(patience) // what the last trial began is not to be lost with this one's leader
+			m.settle(waitTimeout) // what the last trial began is not to be lost with this one's leader
 			leader := m.leader()
 			survivors := m.others(leader)
 			tt.end(leader)
@@ -80,7 +82,7 @@ func TestFailoverTimes(t *testing.T) {
 			case tt.name == "F2 stop":
 				leader.signal(t, syscall.SIGCONT)
 			default:
-				leader.wait(t, patience)
+				leader.wait(t, waitTimeout)
 				leader.start()
 			}
 			m.ready()
@@ -90,7 +92,7 @@ func TestFailoverTimes(t *testing.T) {
 			t.Errorf("%s: the median is %s, more than %s", tt.name, p50, tt.bound)
 		}
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 
@@ -103,7 +105,7 @@ func figures(d []time.Duration) string {
 
 // noticed waits until all these nodes have noticed that one is not well.
 func (m *mesh) noticed(began time.Time, gone *node, by []*node) time.Duration {
-	poll(patience, func() string {
+	poll(waitTimeout, func() string {
 		for _, n := range by {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
 			doc, err := n.client.Nodes(ctx)
@@ -122,17 +124,19 @@ func (m *mesh) noticed(began time.Time, gone *node, by []*node) time.Duration {
 	return time.Since(began)
 }
 
-// firstAccepted asks all survivors every 3 ms and returns when the first one has taken a submission.
+// firstAccepted asks all survivors every 3 ms and returns when the first one has taken a
+// submission.
 func (m *mesh) firstAccepted(began time.Time, survivors []*node, trial string) time.Duration {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	accepted := make(chan time.Duration, 1)
 	var wg sync.WaitGroup
 	for i, n := range survivors {
 		wg.Go(func() {
 			for k := 0; ctx.Err() == nil; k++ {
-				// Few of those that wait at the node are enough: each is answered as soon as somebody leads.
+				// Few of those that wait at the node are enough: each is answered as soon as
+				// somebody leads.
 				short, end := context.WithTimeout(ctx, 5*time.Second)
 				_, err := m.try(short, n, "single", fmt.Sprintf("%s.%d.%d", trial, i, k), "")
 				end()

@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// watching begins a module whose workflows append lines to the file seen. DROP is an empty directory.
+// watching begins a module whose workflows append lines to the file seen. DROP is an empty
+// directory.
 func (m *mesh) watching() (code, drop string) {
 	drop = filepath.Join(m.dir, "drop")
 	m.drop(".", "")
@@ -53,7 +54,7 @@ func (m *mesh) must(err error) {
 // seen waits until the lines that begin with a word are the wanted ones, in this order.
 func (m *mesh) seen(word string, want ...string) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		text, _ := os.ReadFile(filepath.Join(m.dir, "seen"))
 		var got []string
 		for line := range strings.Lines(string(text)) {
@@ -71,7 +72,7 @@ func (m *mesh) seen(word string, want ...string) {
 // inspected waits until 'coflux triggers inspect' has all the texts.
 func (n *node) inspected(trigger string, texts ...string) {
 	n.m.t.Helper()
-	await(n.m.t, patience, func() string {
+	await(n.m.t, waitTimeout, func() string {
 		out := n.cli("triggers", "inspect", trigger)
 		for _, text := range texts {
 			if !strings.Contains(out.stdout, text) {
@@ -249,7 +250,7 @@ def load_copy(file: File):
 			files++
 			m.drop(dir+strconv.Itoa(files), "")
 		}
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			list, err := blind.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
 			completed := 0
 			for _, run := range list.Value.Runs {

@@ -55,8 +55,8 @@ def endless(token):
         os.write(1, b"z" * 65536)
 `
 
-// memoryBound is how much a node's memory may grow while bodies flood it: the queue of the journal (8 MiB), what is on
-// its way, and garbage.
+// memoryBound is how much a node's memory may grow while bodies flood it: the queue of the journal
+// (8 MiB), what is on its way, and garbage.
 const memoryBound = 96 << 20
 
 // resident is the process's memory in bytes: its peak since it started, or now.
@@ -74,8 +74,8 @@ func resident(t *testing.T, pid int, what string) int {
 	return n << 10
 }
 
-// TestFloodOfOutput has bodies that write without end: the node's memory stays bounded, other runs go on, and so does what
-// the flooding body asks for.
+// TestFloodOfOutput has bodies that write without end: the node's memory stays bounded, other runs
+// go on, and so does what the flooding body asks for.
 func TestFloodOfOutput(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -92,7 +92,7 @@ func TestFloodOfOutput(t *testing.T) {
 	}
 	run := submitted(n, "floods/all_ways", seconds)
 	others := 0
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		asked := time.Now()
 		o := n.cli("submit", "flows/hello", `"Joe"`, "-o", "json")
 		if o.status != 0 || !strings.Contains(o.stdout, "Hello, Joe!") || time.Since(asked) > 10*time.Second {
@@ -118,7 +118,7 @@ func TestFloodOfOutput(t *testing.T) {
 	run = submitted(n, "floods/endless", `"endless"`)
 	line := m.begun("endless")
 	n.said(``, "runs", "cancel", run)
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if alive(line.PID) {
 			return "the cancelled flood goes on"
 		}

@@ -66,7 +66,8 @@ func (f *format) replay() {
 	f.says("by phone", "runs", "inspect", f.runs["broken value"], "-o", "json")
 
 	effects := f.effects()
-	// Bytecode, which Cache(code=True) hashes, and the pickle of a Path depend on the Python version.
+	// Bytecode, which Cache(code=True) hashes, and the pickle of a Path depend on the Python
+	// version.
 	if stdoutOf("python3", "-c", "import sys; print(sys.implementation.cache_tag, end='')") != f.runs["python"] {
 		for _, effect := range []string{"cached code 1", "cached path", "argument path"} {
 			delete(effects, effect)

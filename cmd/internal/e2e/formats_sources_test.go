@@ -38,8 +38,9 @@ func (f *format) triggers() {
 		for _, name := range []string{"a", "b", "c"} {
 			want = append(want, `"`+strings.ReplaceAll(result, "?", name)+`"`)
 		}
-		// A poll starts its runs in order, so a repeated one exists by the time the new one has ended.
-		poll(patience, func() string {
+		// A poll starts its runs in order, so a repeated one exists by the time the new one has
+		// ended.
+		poll(waitTimeout, func() string {
 			if got = f.results("sources/" + workflow); !slices.Contains(got, want[2]) {
 				return "the run for c"
 			}

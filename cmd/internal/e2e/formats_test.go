@@ -13,9 +13,9 @@ import (
 	"testing"
 )
 
-// TestFormats opens the data that each commit in .ci/baseline has written (testdata/formats/make.py)
-// and checks that it behaves as it did there: finished runs are complete, runs in flight resume, due
-// runs start, and the options of unchanged code still apply.
+// TestFormats opens the data that each commit in .ci/baseline has written
+// (testdata/formats/make.py) and checks that it behaves as it did there: finished runs are
+// complete, runs in flight resume, due runs start, and the options of unchanged code still apply.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	for i := range baseline(t) {
@@ -144,7 +144,8 @@ func lockFormat(t *testing.T, number int) {
 	}
 }
 
-// checked asks what the upgrade will need. Nodes on several machines had no secret in the first format.
+// checked asks what the upgrade will need. Nodes on several machines had no secret in the first
+// format.
 func (f *format) checked() {
 	f.t.Helper()
 	for _, tt := range []struct {
@@ -160,24 +161,24 @@ func (f *format) checked() {
 		if f.number == 1 {
 			want, status = tt.first, tt.status
 		}
-		o := exe(f.t, f.dir, nil, patience, "coflux-node", append([]string{"check-upgrade"}, tt.args...)...)
+		o := exe(f.t, f.dir, nil, waitTimeout, "coflux-node", append([]string{"check-upgrade"}, tt.args...)...)
 		if o.status != status || !regexp.MustCompile(want).MatchString(o.stdout) {
 			f.t.Errorf("check-upgrade %v: %s, want status %d and %s", tt.args, o, status, want)
 		}
 	}
 }
 
-// coflux gives what a command says, also if it fails.
+// coflux returns what a command says, also if it fails.
 func (f *format) coflux(words ...string) string {
 	f.t.Helper()
-	o := exe(f.t, f.dir, nil, patience, "coflux", append([]string{"--host", f.asked.host()}, words...)...)
+	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.asked.host()}, words...)...)
 	return o.stdout + o.stderr
 }
 
 // until repeats a command until it says something.
 func (f *format) until(command, want string) {
 	f.t.Helper()
-	await(f.t, patience, func() string {
+	await(f.t, waitTimeout, func() string {
 		if said := f.coflux(strings.Fields(command)...); !regexp.MustCompile(want).MatchString(said) {
 			return command + " says " + said + ", want " + want
 		}

@@ -23,7 +23,8 @@ def clean(token):
         time.sleep(1000)
 `
 
-// TestKillGrace cancels a body that cleans up when it is asked to end, and has the node die, which asks nobody.
+// TestKillGrace cancels a body that cleans up when it is asked to end, and has the node die, which
+// asks nobody.
 func TestKillGrace(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -41,7 +42,7 @@ func TestKillGrace(t *testing.T) {
 	run := submitted(n, "polite/clean", `"cancelled"`)
 	body := m.begun("cancelled")
 	n.said(``, "runs", "cancel", run)
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if !asked("cancelled") || alive(body.PID) {
 			return "the cancelled body did not clean up and end"
 		}
@@ -52,7 +53,7 @@ func TestKillGrace(t *testing.T) {
 	body = m.begun("fenced")
 	n.killed() // its guard ends what it ran
 	began := time.Now()
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if alive(body.PID) {
 			return "the body of a dead node lives on"
 		}

@@ -33,7 +33,8 @@ func boottime() int64 {
 	return ts.Nano()
 }
 
-// invoke notes the begin of an operation; what it returns notes its end, with what e was filled with meanwhile.
+// invoke notes the begin of an operation; what it returns notes its end, with what e was filled
+// with meanwhile.
 func (h *history) invoke(e checker.Event) (end func(seen checker.Event, err error)) {
 	h.mu.Lock()
 	h.last++
@@ -96,8 +97,8 @@ func (m *mesh) try(ctx context.Context, n *node, target, token string, more ...a
 	return got.RunID, err
 }
 
-// trigger submits a run like a client that knows several nodes: what one does not answer it asks of the next, with the
-// same request id.
+// trigger submits a run like a client that knows several nodes: what one does not answer it asks of
+// the next, with the same request id.
 func (m *mesh) trigger(ctx context.Context, nodes []*node, target, token string, more ...any) (run string, err error) {
 	return m.triggerWith(ctx, nodes, "", target, token, more...)
 }
@@ -129,7 +130,7 @@ func (m *mesh) triggerWith(ctx context.Context, nodes []*node, key, target, toke
 // submit submits a run that must be taken.
 func (m *mesh) submit(n *node, target, token string, more ...any) string {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	run, err := m.try(ctx, n, target, token, more...)
 	if err != nil {
@@ -181,7 +182,8 @@ func outcome(r *client.Result) checker.Event {
 	return checker.Event{Status: r.Type}
 }
 
-// final is what whoever waits for a result sees: what links lead to, unfinished if that has no outcome yet.
+// final is what whoever waits for a result sees: what links lead to, unfinished if that has no
+// outcome yet.
 func final(r *client.Result) checker.Event {
 	for r != nil && !r.Open() && r.Execution != nil {
 		r = r.Result
@@ -195,7 +197,7 @@ func final(r *client.Result) checker.Event {
 // value waits for a run that must succeed and returns its value's JSON text.
 func (m *mesh) value(n *node, run string) string {
 	m.t.Helper()
-	r, err := m.result(n, run, patience)
+	r, err := m.result(n, run, waitTimeout)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -208,7 +210,7 @@ func (m *mesh) value(n *node, run string) string {
 // document reads a run from a node as it is now.
 func (m *mesh) document(n *node, run string) *client.Run {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	doc, err := n.client.Run(ctx, m.workspace, run)
 	if err != nil {

@@ -39,8 +39,8 @@ def look(execution):
     return digest(execution)
 `
 
-// TestHugeValue passes a value between tasks of two nodes, which take little memory for it, and has it read when the node that made it
-// was killed. COFLUX_HUGE_MIB is its size.
+// TestHugeValue passes a value between tasks of two nodes, which take little memory for it, and has
+// it read when the node that made it was killed. COFLUX_HUGE_MIB is its size.
 func TestHugeValue(t *testing.T) {
 	slow(t) // and alone: beside other meshes, Python gets too little time for so much memory
 	mib, err := strconv.Atoi(cmp.Or(os.Getenv("COFLUX_HUGE_MIB"), "200"))

@@ -130,10 +130,11 @@ def wrong():
     return errors
 `
 
-// pending waits until a question is listed at the node, and gives its id. Others may be asked meanwhile.
+// pending waits until a question is listed at the node, and gives its id. Others may be asked
+// meanwhile.
 func (n *node) pending(run string) (id string) {
 	n.m.t.Helper()
-	await(n.m.t, patience, func() string {
+	await(n.m.t, waitTimeout, func() string {
 		for key := range document[map[string]client.InputSummary](n, "inputs", "list", "--run", run) {
 			id = key
 			return ""
@@ -151,7 +152,8 @@ func (n *node) refused(code string, args ...string) {
 	}
 }
 
-// TestInputs asks people: a question outlives the leader, is answered through any node, once, and only with what fits.
+// TestInputs asks people: a question outlives the leader, is answered through any node, once, and
+// only with what fits.
 func TestInputs(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -228,7 +230,7 @@ func TestInputsEnd(t *testing.T) {
 			gives(run, want)
 			continue
 		}
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if o := n.cli("runs", "result", run); !strings.Contains(o.stdout+o.stderr, "InputDismissed") {
 				return o.String()
 			}
@@ -243,7 +245,7 @@ func TestInputsEnd(t *testing.T) {
 		token := fmt.Sprint("p", i)
 		run := begin("patient", `"`+token+`"`)
 		end[1] = n.pending(run)
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if m.document(n, run).Steps[run+":1"].Executions["1"].Result == nil {
 				return "it is not suspended"
 			}
@@ -265,8 +267,8 @@ func TestInputsEnd(t *testing.T) {
 		`["input_error","server error","input_mismatch"],["select_error","input_not_found"],["select_error","input_not_found"]]`)
 }
 
-// asksWhoWaits submits a workflow whose question is asked by another one that it calls: the command that waits says what is asked, and how to
-// answer. What it says works.
+// asksWhoWaits submits a workflow whose question is asked by another one that it calls: the command
+// that waits says what is asked, and how to answer. What it says works.
 func (n *node) asksWhoWaits() {
 	t := n.m.t
 	t.Helper()
@@ -274,7 +276,7 @@ func (n *node) asksWhoWaits() {
 	waits := launch(t, log, n.m.dir, []string{bin + "/coflux", "--host", n.host(), "submit", "questions/calls"})
 	answer := regexp.MustCompile(`(?s)^(R\w+)\n.*calling\n.*waiting for an answer: Go on\?\n  answer it with: coflux --host \S+ (inputs respond R\w+/i1 true)\n`)
 	var said []string
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		text, _ := os.ReadFile(log)
 		if said = answer.FindStringSubmatch(string(text)); said == nil {
 			return "submit does not say what is asked: " + string(text)
@@ -282,7 +284,7 @@ func (n *node) asksWhoWaits() {
 		return ""
 	})
 	n.said(`responded\.\n$`, strings.Fields(said[2])...)
-	if status := waits.wait(t, patience); status != 0 {
+	if status := waits.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the command that waited ended with status %d", status)
 	}
 	n.said(`^true\n$`, "runs", "result", said[1])

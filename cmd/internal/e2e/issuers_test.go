@@ -41,7 +41,7 @@ func startProvider(m *mesh, page string) (port string) {
 	free.Close()
 	p := launch(m.t, filepath.Join(m.dir, "provider.log"), m.dir, []string{nodeJS, server}, "PORT="+port, "REDIRECT_URI="+page+"login/done")
 	m.t.Cleanup(func() { p.kill(m.t) })
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		conn, err := net.Dial("tcp", "localhost:"+port)
 		if err != nil {
 			return err.Error()
@@ -61,8 +61,8 @@ func (b *tab) login(user, port string) {
 	b.eval(`username.value = "` + user + `"; password.value = "verysecure"; document.querySelector("button").click()`)
 }
 
-// TestLoginWithAProvider has a person log in on the page with a provider, in a browser. Once the mesh does not accept the provider any more,
-// the page asks again.
+// TestLoginWithAProvider has a person log in on the page with a provider, in a browser. Once the
+// mesh does not accept the provider any more, the page asks again.
 func TestLoginWithAProvider(t *testing.T) {
 	slow(t)
 	chromium(t)

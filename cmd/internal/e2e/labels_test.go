@@ -20,7 +20,8 @@ def invoice(number):
     return number
 `
 
-// TestLabels: runs are labelled by people, schedules and tasks, and found by it on the command line and the page.
+// TestLabels: runs are labelled by people, schedules and tasks, and found by it on the command line
+// and the page.
 func TestLabels(t *testing.T) {
 	slow(t)
 	t.Parallel()

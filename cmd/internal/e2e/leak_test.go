@@ -19,7 +19,8 @@ type holdings struct {
 	processes, descriptors, files, threads int
 }
 
-// workDir is a working directory of bodies, itself: as many are kept to be used again as there were at once.
+// workDir is a working directory of bodies, itself: as many are kept to be used again as there were
+// at once.
 var workDir = regexp.MustCompile(`/scratch/x[0-9]+$`)
 
 func (n *node) holdings() (h holdings) {
@@ -49,7 +50,7 @@ func (m *mesh) load(n *node, prefix string, count int) {
 			for i := range jobs {
 				run, err := m.try(m.t.Context(), n, []string{"single", "parent"}[i%2], fmt.Sprintf("%s%d", prefix, i), "")
 				if err == nil {
-					_, err = m.result(n, run, 2*patience)
+					_, err = m.result(n, run, 2*waitTimeout)
 				}
 				if err != nil {
 					m.t.Error(err)
@@ -62,14 +63,14 @@ func (m *mesh) load(n *node, prefix string, count int) {
 	}
 	close(jobs)
 	wg.Wait()
-	m.settle(patience)
+	m.settle(waitTimeout)
 }
 
 // goroutines ends a node with SIGQUIT and counts what its last words list.
 func (n *node) goroutines() (count int) {
 	n.m.t.Helper()
 	n.signal(n.m.t, syscall.SIGQUIT)
-	n.wait(n.m.t, patience)
+	n.wait(n.m.t, waitTimeout)
 	text, err := os.ReadFile(n.log)
 	if err != nil {
 		n.m.t.Fatal(err)
@@ -77,8 +78,8 @@ func (n *node) goroutines() (count int) {
 	return strings.Count("\n"+string(text), "\ngoroutine ")
 }
 
-// TestNothingLeaks does 300 runs on one node: what it holds then is what it held before. A second node that did only few
-// shows how many goroutines are usual.
+// TestNothingLeaks does 300 runs on one node: what it holds then is what it held before. A second
+// node that did only few shows how many goroutines are usual.
 func TestNothingLeaks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -96,7 +97,7 @@ func TestNothingLeaks(t *testing.T) {
 		m.load(n, "warm", 40)
 		m.transport.CloseIdleConnections()
 		var before holdings
-		await(t, patience, func() string { // until the warm processes have come
+		await(t, waitTimeout, func() string { // until the warm processes have come
 			was := before
 			before = n.holdings()
 			if was != before {
@@ -133,7 +134,8 @@ func TestNothingLeaks(t *testing.T) {
 	}
 }
 
-// TestNothingSurvivesItsNode ends a node while a body and its child process run: nothing of it is alive soon after.
+// TestNothingSurvivesItsNode ends a node while a body and its child process run: nothing of it is
+// alive soon after.
 func TestNothingSurvivesItsNode(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -146,7 +148,7 @@ func TestNothingSurvivesItsNode(t *testing.T) {
 	}{{"SIGTERM", (*node).stopped}, {"kill", (*node).killed}} {
 		m.submit(n, "spawner", end.name, "never")
 		child := 0
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			for _, e := range m.effects() {
 				if e.Event == "spawned" && e.Token == end.name {
 					child, _ = strconv.Atoi(e.Value)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestLongJobOutlivesASilence stops the process of a node for twenty seconds while it runs a job that is never tried again: the job
-// goes on, is shown as out of contact, and its result counts.
+// TestLongJobOutlivesASilence stops the process of a node for twenty seconds while it runs a job
+// that is never tried again: the job goes on, is shown as out of contact, and its result counts.
 func TestLongJobOutlivesASilence(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -44,6 +44,6 @@ func TestLongJobOutlivesASilence(t *testing.T) {
 	if started, ended := m.counts(); started[body.Token] != 1 || ended[body.Token] != 1 {
 		t.Errorf("it began %d times and ended %d times", started[body.Token], ended[body.Token])
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }

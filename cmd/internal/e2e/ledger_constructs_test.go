@@ -238,8 +238,8 @@ func (s scope) ask(option string, questions int) {
 func (s scope) sharedPrompt()   { s.ask("", 1) }
 func (s scope) repeatedPrompt() { s.ask(", reuse_answer=False", 2) }
 
-// checkpointed writes a loop with equal calls before, inside and after it. The functions add to each
-// turn, before and after it sets the checkpoint.
+// checkpointed writes a loop with equal calls before, inside and after it. The functions add to
+// each turn, before and after it sets the checkpoint.
 func (s scope) checkpointed(header, next string, before, after func(scope)) {
 	turns := 2 + s.rand.IntN(2)
 	s.emit(`$_done = Checkpoint("$", default=0)`)
@@ -265,7 +265,8 @@ func (s scope) checkpointedFor() {
 	s.checkpointed("for $_i in range($_done.get(), %d):", "$_i + 1", scope.maybeBody, scope.point)
 }
 
-// suspendingLoop has a task of its own that observes nothing, because suspend() forgets observations.
+// suspendingLoop has a task of its own that observes nothing, because suspend() forgets
+// observations.
 func (s scope) suspendingLoop() {
 	f := s.function("$_task", "@task", s.chance(3))
 	f.checkpointed("while $_done.get() < %d:", "$_done.get() + 1", func(scope) {}, func(turn scope) {

@@ -175,7 +175,7 @@ func TestLedgerOnThreeNodes(t *testing.T) {
 func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	parked := map[string]int{}
 	for _, r := range trials {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if lines := r.ledger.find("parked"); len(lines) > 0 {
 				parked[lines[0][3]]++
 			} else if got, _ := m.nodes[0].client.AwaitRun(t.Context(), m.workspace, r.run, time.Millisecond); !got.Done {
@@ -191,7 +191,7 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	} else {
 		victim.killed()
 	}
-	await(t, patience, func() string { // they end a moment after their node, and must not continue
+	await(t, waitTimeout, func() string { // they end a moment after their node, and must not continue
 		if pids := bodies(victim.id); len(pids) > 0 {
 			return fmt.Sprintf("the processes %v have outlived their node", pids)
 		}
@@ -296,7 +296,7 @@ func (r *trial) report(problems ...string) string {
 
 func (r *trial) result(t *testing.T) *client.Result {
 	t.Helper()
-	result, err := awaitResult(t.Context(), r.m.nodes[0], r.m.workspace, r.run, patience)
+	result, err := awaitResult(t.Context(), r.m.nodes[0], r.m.workspace, r.run, waitTimeout)
 	if err != nil {
 		t.Fatal(r.report("the run does not finish: " + err.Error()))
 	}
@@ -327,7 +327,7 @@ func (r *trial) recover(t *testing.T) {
 		if againstBaseline() {
 			program, _ = filepath.Rel(bin, filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), program))
 		}
-		if o := exe(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, patience, program, args...); o.status != 0 {
+		if o := exe(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, waitTimeout, program, args...); o.status != 0 {
 			t.Fatal(r.report(fmt.Sprintf("coflux %s: %s", strings.Join(args, " "), o)))
 		}
 	}

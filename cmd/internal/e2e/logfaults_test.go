@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// TestLogsOutliveTheirHolders has a body talk while the disk of one holder of its lines is full to the last byte, and while another is
-// killed and comes back, in the middle of copies: every line is shown by every node, once, in order.
+// TestLogsOutliveTheirHolders has a body talk while the disk of one holder of its lines is full to
+// the last byte, and while another is killed and comes back, in the middle of copies: every line is
+// shown by every node, once, in order.
 func TestLogsOutliveTheirHolders(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -27,7 +28,7 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	said := func(more int) {
 		t.Helper()
 		want := m.saidBefore("c", time.Now()) + more
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if m.saidBefore("c", time.Now()) < want {
 				return "the body does not talk"
 			}
@@ -53,7 +54,7 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 		t.Fatalf("the body has said %s lines, and noted others: %v", all, err)
 	}
 	for _, n := range m.nodes {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if got := fmt.Sprint(m.lines(n, run)); got != all {
 				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, all)
 			}

@@ -61,7 +61,8 @@ func (b *tab) release(at [2]float64) {
 	b.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseReleased", "x": at[0], "y": at[1], "button": "left", "clickCount": 1})
 }
 
-// TestLogPage reads a long log from its end, searches it, copies from it, downloads it, and opens it at one line.
+// TestLogPage reads a long log from its end, searches it, copies from it, downloads it, and opens
+// it at one line.
 func TestLogPage(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -46,12 +46,13 @@ func (m *mesh) saidBefore(token string, at time.Time) (count int) {
 	return count
 }
 
-// lines reads the numbers of a chatter's lines by a node; they must come in order, once, without a hole.
+// lines reads the numbers of a chatter's lines by a node; they must come in order, once, without a
+// hole.
 func (m *mesh) lines(n *node, run string) (count int) {
 	m.t.Helper()
 	q := client.LogQuery{Run: run}
 	for {
-		ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+		ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 		page, err := n.client.Logs(ctx, q)
 		cancel()
 		if err != nil {
@@ -70,8 +71,9 @@ func (m *mesh) lines(n *node, run string) (count int) {
 	}
 }
 
-// TestLogsOutliveTheirNode kills the node of a body that talks: what it had said half a second before is read from each of
-// the others, also when one of them has died too and the first one is back.
+// TestLogsOutliveTheirNode kills the node of a body that talks: what it had said half a second
+// before is read from each of the others, also when one of them has died too and the first one is
+// back.
 func TestLogsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -83,7 +85,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	m.ready()
 	run := m.submit(m.leader(), "chatter", "c", "never")
 	on := m.where(m.begun("c"))
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if m.saidBefore("c", time.Now()) < 1000 {
 			return "the body does not talk"
 		}
@@ -115,7 +117,8 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestLogsAreFollowedFromAnyNode: a line is shown by a node that does not run the body within half a second.
+// TestLogsAreFollowedFromAnyNode: a line is shown by a node that does not run the body within half
+// a second.
 func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -143,7 +146,7 @@ func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 			if got != want {
 				t.Fatalf("heard %q, want %q", got, want)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("%q is not heard", want)
 		}
 	}

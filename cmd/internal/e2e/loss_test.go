@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// abandonAfter is the short lease of an execution, and late how much later than that a lost node's work may be given up.
+// abandonAfter is the short lease of an execution, and late how much later than that a lost node's
+// work may be given up.
 const (
 	abandonAfter = 10 * time.Second
 	late         = 5 * time.Second
@@ -63,7 +64,8 @@ func (m *mesh) sessions(n *node) map[string]bool {
 	return ids
 }
 
-// TestExecutingNodeDies kills the node that executes: its guard says so, and the execution is abandoned at once.
+// TestExecutingNodeDies kills the node that executes: its guard says so, and the execution is
+// abandoned at once.
 func TestExecutingNodeDies(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -90,7 +92,7 @@ func TestExecutingNodeDies(t *testing.T) {
 	// The node comes back with a new session and serves again.
 	on.start()
 	m.ready()
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 }
 
@@ -107,7 +109,7 @@ func TestWaitingClientLearnsOfLoss(t *testing.T) {
 		on := m.where(m.begun(token))
 		if on == leader {
 			m.open(token)
-			p.wait(t, patience)
+			p.wait(t, waitTimeout)
 			continue
 		}
 		on.killed()
@@ -151,8 +153,8 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	m.verify(false)
 }
 
-// TestExecutingNodeHangs stops the node's process: the guard ends its bodies before the leader gives them up; after it
-// goes on it has a new session.
+// TestExecutingNodeHangs stops the node's process: the guard ends its bodies before the leader
+// gives them up; after it goes on it has a new session.
 func TestExecutingNodeHangs(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -195,14 +197,15 @@ func TestExecutingNodeHangs(t *testing.T) {
 	if fresh != 1 {
 		t.Errorf("%d sessions are new after the node went on, want 1", fresh)
 	}
-	m.abandoned(on, run, patience) // a late result did not count
+	m.abandoned(on, run, waitTimeout) // a late result did not count
 	again := m.submit(on, "single", "again", "")
 	m.value(on, again)
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 }
 
-// TestGuardDies kills the guard of a node that executes: its bodies die with it, and the node goes on with a new one.
+// TestGuardDies kills the guard of a node that executes: its bodies die with it, and the node goes
+// on with a new one.
 func TestGuardDies(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -231,7 +234,7 @@ func TestGuardDies(t *testing.T) {
 			if now := guards(on.id); len(now) != 1 || now[0] == old[0] {
 				t.Errorf("%s has the guards %v", on.name, now)
 			}
-			m.settle(patience)
+			m.settle(waitTimeout)
 			m.verify(false)
 			return
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestManifests: what a node serves is registered without more, stays so while no node serves it, follows the code, and
-// can be archived and registered from outside.
+// TestManifests: what a node serves is registered without more, stays so while no node serves it,
+// follows the code, and can be archived and registered from outside.
 func TestManifests(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -17,7 +17,7 @@ func TestManifests(t *testing.T) {
 	m.ready()
 	n.said(`(?m)^flows\n(  .*\n)*  hello\(name\)\n(.*\n)*shop\n  old\(\)\n`, "manifests", "inspect")
 	m.write("shop.py", "from coflux import workflow\n\n@workflow()\ndef new(x):\n    return x\n")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if o := n.cli("manifests", "inspect"); !strings.Contains(o.stdout, "shop\n  new(x)\n") {
 			return "the changed module is not registered: " + o.String()
 		}
@@ -38,7 +38,8 @@ func TestManifests(t *testing.T) {
 	n.said(`^Manifest\(s\) registered\.\n$`, "manifests", "register", "--path", m.code, "shop")
 	n.said(`(?m)^shop\n  new\(x\)\n`, "manifests", "inspect")
 
-	// Nobody serves it: it is still listed and can be submitted, and begins when a node comes that serves it.
+	// Nobody serves it: it is still listed and can be submitted, and begins when a node comes that
+	// serves it.
 	n.stopped()
 	serving := slices.Clone(n.args)
 	n.args = slices.DeleteFunc(n.args, func(arg string) bool { return slices.Contains([]string{"--repo", "flows", "shop", "--reload"}, arg) })
@@ -57,7 +58,8 @@ func TestManifests(t *testing.T) {
 	n.said(`^2\n$`, "runs", "result", run)
 }
 
-// TestManifestsFromOutside: a node that leaves the registration to others serves what they register.
+// TestManifestsFromOutside: a node that leaves the registration to others serves what they
+// register.
 func TestManifestsFromOutside(t *testing.T) {
 	t.Parallel()
 	slow(t)

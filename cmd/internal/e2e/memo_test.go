@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMemo has equal calls share an execution: within a run, also after another node leads, and when the run's root is run
-// again.
+// TestMemo has equal calls share an execution: within a run, also after another node leads, and
+// when the run's root is run again.
 func TestMemo(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -31,7 +31,8 @@ func TestMemo(t *testing.T) {
 		t.Fatalf("without memo a call of plain.1 ran %d times, want 4 (two keys that nobody shares): %s", starts("plain.1"), o)
 	}
 	o := n.cli("submit", "options/shared", `"memo"`, "--memo", "-o", "json")
-	// The first call is shared by the second; the third has a key of its own, by its first argument; the fourth has none.
+	// The first call is shared by the second; the third has a key of its own, by its first
+	// argument; the fourth has none.
 	if o.status != 0 || starts("memo.1") != 3 || starts("memo.2") != 1 {
 		t.Fatalf("memo.1 ran %d times, memo.2 %d times, want 3 and 1: %s", starts("memo.1"), starts("memo.2"), o)
 	}

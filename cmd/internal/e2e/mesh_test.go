@@ -21,8 +21,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// patience is how long a test waits for what must come; the machine may be busy with other things.
-const patience = 60 * time.Second
+// waitTimeout is how long a test waits for what must come; the machine may be busy with other
+// things.
+const waitTimeout = 60 * time.Second
 
 // node is one node of a mesh; its process may be killed and started again.
 type node struct {
@@ -200,7 +201,7 @@ func (m *mesh) running() (up []*node) {
 func (m *mesh) ready() {
 	m.t.Helper()
 	began := time.Now()
-	await(m.t, patience, m.unready)
+	await(m.t, waitTimeout, m.unready)
 	for _, n := range m.nodes {
 		if n.id == "" {
 			m.identify(n)
@@ -316,7 +317,7 @@ func (m *mesh) findWorkspace() {
 // leader waits until a running node is known to lead, and returns it.
 func (m *mesh) leader() (leads *node) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		for _, asked := range m.running() {
 			ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Second)
 			doc, err := asked.client.Nodes(ctx)

@@ -50,7 +50,8 @@ func recorded(n *node, run string) string {
 	return ""
 }
 
-// TestMetricsOutliveTheirNode: the points of a body and their definitions are read from all nodes, also when its own is dead.
+// TestMetricsOutliveTheirNode: the points of a body and their definitions are read from all nodes,
+// also when its own is dead.
 func TestMetricsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -63,11 +64,11 @@ func TestMetricsOutliveTheirNode(t *testing.T) {
 	run := m.submit(m.leader(), "measured", "m", "never")
 	on := m.where(m.begun("m"))
 	for _, n := range m.nodes {
-		await(t, patience, func() string { return recorded(n, run) })
+		await(t, waitTimeout, func() string { return recorded(n, run) })
 	}
 	on.killed()
 	for _, n := range m.others(on) {
-		await(t, patience, func() string { return recorded(n, run) })
+		await(t, waitTimeout, func() string { return recorded(n, run) })
 	}
 }
 
@@ -83,7 +84,7 @@ func TestWorkersMetrics(t *testing.T) {
 	m.served(n, 1)
 	run := m.submit(n, "measured", "w", "w")
 	m.begun("w")
-	await(t, patience, func() string { return recorded(n, run) })
+	await(t, waitTimeout, func() string { return recorded(n, run) })
 	m.open("w")
 	m.value(n, run)
 }

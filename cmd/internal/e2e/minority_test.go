@@ -67,7 +67,8 @@ func (n *node) readStale(ctx context.Context, workspace, run string) (doc client
 	return doc, json.NewDecoder(res.Body).Decode(&doc.Value)
 }
 
-// TestMinority kills two of three nodes: the last one refuses what needs a majority, and shows what it has.
+// TestMinority kills two of three nodes: the last one refuses what needs a majority, and shows what
+// it has.
 func TestMinority(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -117,7 +118,7 @@ func TestMinority(t *testing.T) {
 	// One of the two comes back: a majority again.
 	m.nodes[0].start()
 	m.value(last, m.submit(last, "single", "after", ""))
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 

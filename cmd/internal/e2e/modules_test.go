@@ -43,8 +43,8 @@ func (m *mesh) call(n *node, token string) string {
 	return ""
 }
 
-// TestReload edits a module: new executions use the new code, a running one finishes on the old, and broken code leaves
-// the last good one serving.
+// TestReload edits a module: new executions use the new code, a running one finishes on the old,
+// and broken code leaves the last good one serving.
 func TestReload(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -61,7 +61,7 @@ func TestReload(t *testing.T) {
 	m.write("versions.py", versioned("two"))
 	edited := time.Now()
 	k := 0
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		k++
 		if got := m.call(n, "v2."+strings.Repeat("x", k)); got != "two" {
 			return "new executions use version " + got
@@ -74,7 +74,7 @@ func TestReload(t *testing.T) {
 		t.Errorf("new code was used only after %s", took)
 	}
 	m.open("reload")
-	if status := running.wait(t, patience); status != 0 {
+	if status := running.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the run that went on ended with status %d", status)
 	}
 	if said, _ := os.ReadFile(m.dir + "/running"); !strings.Contains(string(said), `"one"`) || strings.Contains(string(said), `"two"`) {
@@ -82,7 +82,7 @@ func TestReload(t *testing.T) {
 	}
 
 	m.write("versions.py", "this is no Python\n")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		o := n.cli("nodes")
 		if !strings.Contains(o.stdout, "n1: module versions failed to load (the last good code is served):") || !strings.Contains(o.stdout, "SyntaxError") {
 			return "coflux nodes does not say that the code is broken: " + o.String()
@@ -97,7 +97,7 @@ func TestReload(t *testing.T) {
 	}
 
 	m.write("versions.py", versioned("three"))
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		k++
 		if got := m.call(n, "v4."+strings.Repeat("x", k)); got != "three" {
 			return "after the repair version " + got + " is used"
@@ -113,7 +113,8 @@ func TestReload(t *testing.T) {
 	}
 }
 
-// TestSubmissionsWhileCodeIsBroken saves code that cannot be imported. Submissions say so, and do not import it again and again.
+// TestSubmissionsWhileCodeIsBroken saves code that cannot be imported. Submissions say so, and do
+// not import it again and again.
 func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -139,7 +140,8 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	}
 }
 
-// TestSubmissionAfterARepair: a submission waits for the repair of a module that could never be imported.
+// TestSubmissionAfterARepair: a submission waits for the repair of a module that could never be
+// imported.
 func TestSubmissionAfterARepair(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -159,7 +161,8 @@ func TestSubmissionAfterARepair(t *testing.T) {
 	}
 }
 
-// TestBrokenModule has a module that cannot be imported: the others are served, and node and command line say why.
+// TestBrokenModule has a module that cannot be imported: the others are served, and node and
+// command line say why.
 func TestBrokenModule(t *testing.T) {
 	t.Parallel()
 	slow(t)

@@ -14,7 +14,7 @@ func TestNoticesMutations(t *testing.T) {
 		seed := slices.IndexFunc(constructs(), func(c construct) bool { return c.name == m.construct })
 		suite := mutationSuite(m.bug)
 		suite.Env = []string{"COFLUX_SLOW=1", "COFLUX_LEDGER_SEEDS=" + strconv.Itoa(seed)}
-		suite.Noticed(t)
+		suite.CheckCaught(t)
 	}
 }
 

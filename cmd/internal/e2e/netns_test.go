@@ -34,10 +34,12 @@ func removeBridges() {
 	}
 }
 
-// newWires makes the namespaces, or skips the test where that is not possible. Then it lets the test run in parallel.
+// newWires makes the namespaces, or skips the test where that is not possible. Then it lets the
+// test run in parallel.
 //
-// A browser drops its requests whenever the machine gains or loses an address, and its page stays empty. So a bridge gets its address while no other
-// test runs and keeps it to the end, and no link gets an IPv6 address, which would appear later.
+// A browser drops its requests whenever the machine gains or loses an address, and its page stays
+// empty. So a bridge gets its address while no other test runs and keeps it to the end, and no link
+// gets an IPv6 address, which would appear later.
 func newWires(t *testing.T, nodes int) *wires {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -91,8 +93,9 @@ func (w *wires) cut(i int, state string) {
 	}
 }
 
-// TestPartition cuts nodes off that execute: first one that follows, then the leader. On the cut-off side the bodies
-// die before the others give them up; the others go on; after the cut all are one mesh again.
+// TestPartition cuts nodes off that execute: first one that follows, then the leader. On the
+// cut-off side the bodies die before the others give them up; the others go on; after the cut all
+// are one mesh again.
 func TestPartition(t *testing.T) {
 	slow(t)
 	w := newWires(t, 3)
@@ -105,7 +108,7 @@ func TestPartition(t *testing.T) {
 			args = append(args, "--secret-file", filepath.Join(m.nodes[0].dir, "mesh-secret"))
 		}
 		n := m.addAt(w.ip(i), w.ns(i), args...)
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if _, err := os.Stat(filepath.Join(n.dir, "mesh-secret")); err != nil {
 				return err.Error()
 			}
@@ -116,7 +119,7 @@ func TestPartition(t *testing.T) {
 	for _, role := range []string{"a follower", "the leader"} {
 		t.Run(role, func(t *testing.T) { m.partition(t, w, role) })
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 }
 
@@ -152,7 +155,7 @@ func (m *mesh) partition(t *testing.T, w *wires, role string) {
 	outlived := make(chan bool, 1)
 	given := make(chan time.Duration, 1)
 	go func() {
-		_, _ = awaitResult(t.Context(), rest[0], m.workspace, run, patience)
+		_, _ = awaitResult(t.Context(), rest[0], m.workspace, run, waitTimeout)
 		outlived <- alive(body.PID)
 		given <- time.Since(began)
 	}()
@@ -174,7 +177,7 @@ func (m *mesh) partition(t *testing.T, w *wires, role string) {
 	if limit := abandonAfter + 2*time.Second; took > limit {
 		t.Errorf("given up after %s, want at most %s", took, limit)
 	}
-	m.abandoned(rest[1], run, patience)
+	m.abandoned(rest[1], run, waitTimeout)
 	m.hist.nemesis("heal", off)
 	w.cut(k, "up")
 	m.transport.CloseIdleConnections()

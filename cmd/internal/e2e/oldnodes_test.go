@@ -54,9 +54,9 @@ func checkOptions(t *testing.T, program string, generation int) {
 	n := m.add("--repo", "hello")
 	m.ready()
 	coflux := func(args ...string) output {
-		return exe(t, m.code, []string{"COFLUX_HOST=" + n.host()}, patience, "coflux", args...)
+		return exe(t, m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)
 	}
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if out := coflux("manifests", "inspect"); !strings.Contains(out.stdout, "greet") {
 			return "the workflow is not registered: " + out.String()
 		}
@@ -140,7 +140,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 
 	m.worker(n.host())
 	var log []byte
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if log, _ = os.ReadFile(filepath.Join(m.dir, "worker.log")); !bytes.Contains(log, []byte("worker is up")) {
 			return "the worker has not started"
 		}

@@ -96,7 +96,7 @@ var operations = map[string]func(*matrix){
 	"archive": func(x *matrix) {
 		x.failed()
 		x.nodes[0].said("", "history", "set", "--archive-after", "1s")
-		await(x.t, patience, func() string {
+		await(x.t, waitTimeout, func() string {
 			if got, want := x.packedRuns(x.nodes[0]), len(x.runs(x.nodes[0])); got != want {
 				return fmt.Sprintf("%d runs are archived, want %d\n%s", got, want, x.nodes[0].cli("runs", "list", "--limit", "100"))
 			}
@@ -302,7 +302,7 @@ func (p *pair) note(words ...any) {
 
 // await returns the first line of a kind, as soon as there is one.
 func (p *pair) await(kind string) []string {
-	await(p.x.t, patience, func() string {
+	await(p.x.t, waitTimeout, func() string {
 		if len(p.ledger.find(kind)) == 0 {
 			return fmt.Sprintf("the ledger of %s has no line %q:\n%s", p.name, kind, p.ledger.text())
 		}
@@ -315,7 +315,7 @@ func (p *pair) await(kind string) []string {
 func (p *pair) processEnded() {
 	var pid int
 	_, _ = fmt.Sscan(p.await("parked")[1], &pid)
-	p.problem += poll(patience, func() string {
+	p.problem += poll(waitTimeout, func() string {
 		if alive(pid) {
 			return "the task is still running"
 		}
@@ -324,7 +324,7 @@ func (p *pair) processEnded() {
 }
 
 func (p *pair) cli(args ...string) output {
-	return exe(p.x.t, p.x.dir, []string{"COFLUX_HOST=" + p.x.running()[0].host(), "PASSWORD=open sesame"}, patience, "coflux", args...)
+	return exe(p.x.t, p.x.dir, []string{"COFLUX_HOST=" + p.x.running()[0].host(), "PASSWORD=open sesame"}, waitTimeout, "coflux", args...)
 }
 
 func (p *pair) do(args ...string) {
@@ -334,7 +334,7 @@ func (p *pair) do(args ...string) {
 }
 
 func (p *pair) result() *client.Result {
-	result, err := awaitResult(p.x.t.Context(), p.x.running()[0], p.x.workspace, p.run, patience)
+	result, err := awaitResult(p.x.t.Context(), p.x.running()[0], p.x.workspace, p.run, waitTimeout)
 	if err != nil {
 		p.x.t.Fatalf("%s: %v\n%s\n%s", p.name, err, p.cli("why", p.run), p.ledger.text())
 	}

@@ -16,11 +16,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// published are what is installed from the registry: the packages that programs for Coflux 0.11 and 0.12 use. They are run, never read.
+// published are what is installed from the registry: the packages that programs for Coflux 0.11 and
+// 0.12 use. They are run, never read.
 var published = []string{"coflux>=0.11,<0.12", "coflux>=0.12,<0.13"}
 
-// TestPackages runs one script with each package that bodies may use: ours, embedded, and installed from its folder and spoken to as
-// any other adapter; the published ones; and all in one mesh.
+// TestPackages runs one script with each package that bodies may use: ours, embedded, and installed
+// from its folder and spoken to as any other adapter; the published ones; and all in one mesh.
 func TestPackages(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -173,7 +174,7 @@ func (m *mesh) scriptPasses(n *node) {
 		m.t.Errorf("%v: %s", n.args, diff)
 	}
 	for _, line := range []string{`STDOUT +printed`, `STDOUT +twice`, `STDERR +to stderr`, `INFO +logged \[1, "two"\]`, `WARN +beside \{"blob": "[0-9a-f]+", "format": "bytes", "bytes": 5\} "?largelarge`, `STDERR +raw`} {
-		await(m.t, patience, func() string { // lines may come a moment after the result
+		await(m.t, waitTimeout, func() string { // lines may come a moment after the result
 			if o := n.cli("logs", run); !regexp.MustCompile(`(?m)` + line).MatchString(o.stdout) {
 				return "the log lacks " + line + ":\n" + o.String()
 			}

@@ -60,8 +60,8 @@ func (m *mesh) packedRuns(n *node) int {
 	return doc.Value.Workspaces[m.workspace].Runs
 }
 
-// TestPackedRuns has runs leave memory, and uses them in every way afterwards: through other nodes, after the node that packed
-// them was killed and the whole mesh started again.
+// TestPackedRuns has runs leave memory, and uses them in every way afterwards: through other nodes,
+// after the node that packed them was killed and the whole mesh started again.
 func TestPackedRuns(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -85,7 +85,7 @@ func TestPackedRuns(t *testing.T) {
 	const all = 5 // parent called a workflow
 	packed := func(want int) {
 		t.Helper()
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if got := m.packedRuns(m.running()[0]); got != want {
 				return fmt.Sprintf("%d runs are packed, want %d", got, want)
 			}
@@ -170,7 +170,7 @@ func decode[T any](t *testing.T, text string) (v T) {
 func (m *mesh) text(n *node, run string) string {
 	m.t.Helper()
 	var text string
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		o := n.cli("runs", "inspect", run, "--no-wait", "-o", "json")
 		if text = o.stdout; o.status != 0 {
 			return o.stderr

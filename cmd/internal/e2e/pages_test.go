@@ -13,7 +13,8 @@ func (b *tab) with(key string) {
 	}
 }
 
-// search opens the search with Ctrl-K, types a text, and takes what is found first once it is called so.
+// search opens the search with Ctrl-K, types a text, and takes what is found first once it is
+// called so.
 func (b *tab) search(text, first string) {
 	b.t.Helper()
 	b.with("k")
@@ -71,7 +72,8 @@ func (b *tab) previews(run string) {
 	b.is("undefined", `typeof top.bad`)
 }
 
-// TestEveryPage looks at all pages in all sizes and colours, and goes from one to the next with the keyboard alone.
+// TestEveryPage looks at all pages in all sizes and colours, and goes from one to the next with the
+// keyboard alone.
 func TestEveryPage(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// killer is a module whose import ends the nodes that the file beside it names. The process that imports it is a child of the node's guard.
+// killer is a module whose import ends the nodes that the file beside it names. The process that
+// imports it is a child of the node's guard.
 const killer = `
 import os, pathlib, signal
 from coflux import workflow
@@ -26,7 +27,8 @@ def alive():
     return "VERSION"
 `
 
-// TestDeploymentThatEndsNodes deploys code that ends a node as it is imported: first the one that tries it, then the next one that takes it over.
+// TestDeploymentThatEndsNodes deploys code that ends a node as it is imported: first the one that
+// tries it, then the next one that takes it over.
 func TestDeploymentThatEndsNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -83,7 +85,7 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 	runs("three")
 	second.start()
 	m.ready()
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		out, err := m.coflux(third, "deployments", "-o", "json")
 		if err != nil || strings.Count(out, "ended while it took this code over") != 2 {
 			return "both say why they do not have the code: " + out
@@ -96,7 +98,8 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 	runs("four")
 }
 
-// TestKilledWhileTheyStart kills all nodes twice, the second time while they import deployed code again. That says nothing against the code.
+// TestKilledWhileTheyStart kills all nodes twice, the second time while they import deployed code
+// again. That says nothing against the code.
 func TestKilledWhileTheyStart(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -121,7 +124,7 @@ func TestKilledWhileTheyStart(t *testing.T) {
 		for _, n := range m.nodes {
 			n.start()
 		}
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if now, _ := os.ReadFile(imports); len(now) < len(before)+3 {
 				return "all nodes import the code again"
 			}
@@ -129,7 +132,7 @@ func TestKilledWhileTheyStart(t *testing.T) {
 		})
 	}
 	m.ready()
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		out, err := m.coflux(m.nodes[2], "deployments", "-o", "json")
 		if err != nil || strings.Contains(out, "cannot serve it") || strings.Count(out, `"n`) < 3 {
 			return "all nodes serve the code: " + out

@@ -22,8 +22,8 @@ type proc struct {
 // launches are the processes to start.
 var launches = make(chan func())
 
-// launcher starts processes from one thread for the life of the tests: the signal that a child gets at its parent's
-// death is tied to the thread that started it, and no node may outlive the tests.
+// launcher starts processes from one thread for the life of the tests: the signal that a child gets
+// at its parent's death is tied to the thread that started it, and no node may outlive the tests.
 func launcher() {
 	runtime.LockOSThread()
 	for f := range launches {

@@ -82,8 +82,8 @@ except LookupError as exc:
     print(exc)
 `
 
-// TestProgramsSurviveTheirNode: a program goes on with another node when the one that it was given dies, and values and exceptions arrive
-// as they do between tasks.
+// TestProgramsSurviveTheirNode: a program goes on with another node when the one that it was given
+// dies, and values and exceptions arrive as they do between tasks.
 func TestProgramsSurviveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)

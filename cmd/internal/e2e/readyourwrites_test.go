@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestReadYourWrites changes something through one node and looks at it through another at once, with another client: what
-// was answered is seen everywhere.
+// TestReadYourWrites changes something through one node and looks at it through another at once,
+// with another client: what was answered is seen everywhere.
 func TestReadYourWrites(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -85,8 +85,9 @@ func readsItsWrites(ctx context.Context, at func(int) *client.Client, name strin
 	return nil
 }
 
-// TestWorkerOfANewWorkspace creates a workspace through one node, attaches a worker to the second, submits through the third
-// and looks through the first, each at once: the workflows of a worker that is up can be submitted.
+// TestWorkerOfANewWorkspace creates a workspace through one node, attaches a worker to the second,
+// submits through the third and looks through the first, each at once: the workflows of a worker
+// that is up can be submitted.
 func TestWorkerOfANewWorkspace(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -98,7 +99,7 @@ func TestWorkerOfANewWorkspace(t *testing.T) {
 	n1, n2, n3 := m.nodes[0], m.nodes[1], m.nodes[2]
 	n1.said(`^Created workspace 'fresh'\.\n$`, "workspaces", "create", "fresh")
 	m.worker(n2.host(), "--workspace", "fresh")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if log, _ := os.ReadFile(filepath.Join(m.dir, "worker.log")); !strings.Contains(string(log), "worker is up") {
 			return "the worker does not say that it is up"
 		}

@@ -80,7 +80,7 @@ func startGitea(t *testing.T, program string) *gitea {
 	})
 	jar, _ := cookiejar.New(nil) // never fails
 	g := &gitea{t, fmt.Sprint("http://127.0.0.1:", port), &http.Client{Jar: jar, Transport: &http.Transport{}}}
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		res, err := g.client.Get(g.url + "/api/healthz")
 		if err != nil {
 			return err.Error()
@@ -126,7 +126,8 @@ func (g *gitea) submit(page, action, form string) {
 	g.request("POST", action, form)
 }
 
-// addHook makes Gitea send new issues to a webhook, and returns the path of the hook's settings page.
+// addHook makes Gitea send new issues to a webhook, and returns the path of the hook's settings
+// page.
 func (g *gitea) addHook(hook madeWebhook, contentType string) string {
 	var made struct{ ID int }
 	reply := g.request("POST", "/api/v1/repos/ann/shop/hooks", fmt.Sprintf(
@@ -156,7 +157,8 @@ def broken(payload: dict, event: str):
     raise ValueError("no such label")
 `
 
-// TestGiteaWebhooks receives JSON and form deliveries from Gitea, replays them, and exceeds a rate limit.
+// TestGiteaWebhooks receives JSON and form deliveries from Gitea, replays them, and exceeds a rate
+// limit.
 func TestGiteaWebhooks(t *testing.T) {
 	program := realProgram(t, "gitea")
 	t.Parallel()
@@ -186,7 +188,7 @@ func TestGiteaWebhooks(t *testing.T) {
 	}
 	inspect := func(name, want string, ok func(client.Webhook) bool) (hook client.Webhook) {
 		t.Helper()
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if hook = document[client.Webhook](n, "webhooks", "inspect", name); !ok(hook) {
 				return fmt.Sprintf("%s lacks %s:\n%s", name, want, n.said("", "webhooks", "inspect", name))
 			}
@@ -213,7 +215,7 @@ func TestGiteaWebhooks(t *testing.T) {
 	g.replay(pages["form-by-issue"])
 	inspect("form-by-issue", "a repeat", func(h client.Webhook) bool { return h.RepeatedAt != nil })
 	n.said("Last repeat.* no new run; first run "+failed+", failed", "webhooks", "inspect", "form-by-issue")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if !strings.Contains(g.request("GET", pages["form-by-issue"], ""), "the run of the first delivery failed") {
 			return "Gitea's list of deliveries does not show the failure"
 		}

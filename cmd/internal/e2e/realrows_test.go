@@ -19,7 +19,7 @@ func startPostgres(t *testing.T, initdb string) string {
 	programs, port := filepath.Dir(initdb), strconv.Itoa(s.port)
 	s.start(syscall.SIGQUIT, filepath.Join(programs, "postgres"), "-D", "data", "-F", "-h", "127.0.0.1", "-p", port, "-k", s.dir)
 	url := "postgresql://shop@127.0.0.1:" + port + "/postgres"
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if out, err := exec.Command(filepath.Join(programs, "pg_isready"), "-d", url).CombinedOutput(); err != nil {
 			return string(out)
 		}
@@ -87,7 +87,7 @@ def count(events: list[dict]):
 		t.Fatal(err)
 	}
 	fmt.Fprintln(session, "begin;", insert("Late"))
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if out, _ := exec.Command(psql, "-XAt", url, "-c", "select is_called from orders_id_seq").Output(); string(out) != "t\n" {
 			return "the open transaction has no id yet"
 		}

@@ -74,13 +74,13 @@ func (s *realServer) start(stop syscall.Signal, argv ...string) {
 	p := launch(s.t, log, s.dir, slices.Concat(s.prefix, argv), "HOME="+s.dir)
 	s.t.Cleanup(func() {
 		p.signal(s.t, stop)
-		p.wait(s.t, patience)
+		p.wait(s.t, waitTimeout)
 		if s.t.Failed() {
 			text, _ := os.ReadFile(log)
 			s.t.Logf("the log of %s ends with:\n%s", argv[0], text[max(0, len(text)-3000):])
 		}
 	})
-	await(s.t, patience, func() string {
+	await(s.t, waitTimeout, func() string {
 		if !p.running() {
 			s.t.Fatalf("%s has exited: %v", argv[0], p.err)
 		}
@@ -158,7 +158,7 @@ func (m *mesh) killDuringPoll(change func()) {
 	m.t.Helper()
 	m.write("hold", "")
 	change()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		if err := os.Remove(filepath.Join(m.code, "held")); err != nil {
 			return "no poll has found the change"
 		}
@@ -192,14 +192,14 @@ type runOutcomes struct {
 func (o *runOutcomes) expect(more ...string) {
 	o.m.t.Helper()
 	o.want = append(o.want, more...)
-	await(o.m.t, patience, o.difference)
+	await(o.m.t, waitTimeout, o.difference)
 }
 
 // expectNoMore checks the runs again after two more polls of a trigger have ended.
 func (o *runOutcomes) expectNoMore(trigger string) {
 	o.m.t.Helper()
 	polls := map[string]bool{}
-	await(o.m.t, patience, func() string {
+	await(o.m.t, waitTimeout, func() string {
 		doc, err := o.m.nodes[0].client.Triggers(o.m.t.Context(), o.m.workspace, trigger)
 		if last := doc.Value[trigger].Looked; err == nil && last != nil {
 			polls[fmt.Sprint(last.At)] = true

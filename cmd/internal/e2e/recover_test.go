@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestRecover loses two of three nodes for good. The third one holds everything and begins a successor, which starts nothing before a
-// person says so; a new machine and an old one join it.
+// TestRecover loses two of three nodes for good. The third one holds everything and begins a
+// successor, which starts nothing before a person says so; a new machine and an old one join it.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -29,7 +29,7 @@ func TestRecover(t *testing.T) {
 	survivor := m.leader()
 	lost := m.others(survivor)
 	node := func(args ...string) output {
-		return exe(t, m.dir, nil, patience, "coflux-node", append([]string{"recover", "--data-dir"}, args...)...)
+		return exe(t, m.dir, nil, waitTimeout, "coflux-node", append([]string{"recover", "--data-dir"}, args...)...)
 	}
 	if o := node(survivor.dir); o.status != 1 || !strings.Contains(o.stderr, "in use by another process") {
 		t.Error(o)
@@ -44,7 +44,7 @@ func TestRecover(t *testing.T) {
 
 	// What is left can be read, saved and inspected without a mesh.
 	survivor.start()
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		o := survivor.cli("runs", "list")
 		if o.status != 0 || strings.Count(o.stdout, "single") != 6 || !strings.Contains(o.stderr, "no quorum") {
 			return o.String()
@@ -61,7 +61,7 @@ func TestRecover(t *testing.T) {
 	}
 
 	survivor.start()
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		o := survivor.cli("nodes")
 		if o.status != 0 || !strings.Contains(o.stderr, "before 'coflux resume'") {
 			return o.String()

@@ -31,8 +31,8 @@ def polls(token):
     return until_third(token)
 `
 
-// TestRecurrence has a task run again until it gives something; its caller sees that alone. A run recurs until it is
-// cancelled.
+// TestRecurrence has a task run again until it gives something; its caller sees that alone. A run
+// recurs until it is cancelled.
 func TestRecurrence(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -50,7 +50,7 @@ func TestRecurrence(t *testing.T) {
 	}
 
 	run := document[struct{ RunID string }](n, "submit", "recurrences/void", `"v"`, "--no-wait").RunID
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if started, _ := m.counts(); started["v"] < 3 {
 			return "the run does not recur"
 		}

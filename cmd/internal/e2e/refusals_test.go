@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// TestRefusals starts nodes that cannot work: each says why in a sentence, with the right exit status, and never hangs.
+// TestRefusals starts nodes that cannot work: each says why in a sentence, with the right exit
+// status, and never hangs.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -69,7 +70,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestCopiedDataDirectory starts a second node on a copy of a living node's directory: it must not take part.
+// TestCopiedDataDirectory starts a second node on a copy of a living node's directory: it must not
+// take part.
 func TestCopiedDataDirectory(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -95,18 +97,18 @@ func TestCopiedDataDirectory(t *testing.T) {
 	for _, n := range m.nodes {
 		m.value(n, m.submit(n, "single", "after-"+n.name, ""))
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// TestJoinDeadAddress joins a node that is not there: the node says so and waits for it, answers meanwhile, and stops
-// when it is told to.
+// TestJoinDeadAddress joins a node that is not there: the node says so and waits for it, answers
+// meanwhile, and stops when it is told to.
 func TestJoinDeadAddress(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	dead := freePorts(t)
 	n := m.add("--join", "127.0.0.1:"+strconv.Itoa(dead))
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		log, _ := os.ReadFile(n.log)
 		if !n.running() {
 			return "the node ended"

@@ -11,8 +11,9 @@ import (
 // removed is the exit status of a node that was removed from its mesh.
 const removed = 31
 
-// TestRemovedNodeStaysOff starts a node again that was removed, as a service manager and as a container's runtime do. The first one looks at
-// the exit status. The second one does not, so there the process stays.
+// TestRemovedNodeStaysOff starts a node again that was removed, as a service manager and as a
+// container's runtime do. The first one looks at the exit status. The second one does not, so there
+// the process stays.
 func TestRemovedNodeStaysOff(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -23,17 +24,17 @@ func TestRemovedNodeStaysOff(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	for range 2 {
-		if status := n.wait(t, patience); status != removed || !strings.Contains(n.tail(1), says) {
+		if status := n.wait(t, waitTimeout); status != removed || !strings.Contains(n.tail(1), says) {
 			t.Fatalf("it ended with status %d:\n%s", status, n.tail(3))
 		}
 		n.start()
 	}
-	n.wait(t, patience)
+	n.wait(t, waitTimeout)
 	if os.Geteuid() != 0 {
 		t.Skip("only root may make the first process of a container")
 	}
 	n.proc = launchApart(t, syscall.CLONE_NEWPID, n.log, m.dir, append([]string{n.program}, n.args...))
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.tail(1), "until it is stopped") {
 			return "it says that it waits: " + n.tail(3)
 		}

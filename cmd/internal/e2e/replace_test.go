@@ -28,8 +28,9 @@ func (m *mesh) coflux(n *node, args ...string) (stdout string, err error) {
 	return string(out), err
 }
 
-// TestReplaceAllMachines replaces three machines by three others, one after the other as fast as 'coflux nodes remove' answers,
-// while clients submit: the first and the last are alive, the second is dead. No acknowledged run is lost.
+// TestReplaceAllMachines replaces three machines by three others, one after the other as fast as
+// 'coflux nodes remove' answers, while clients submit: the first and the last are alive, the second
+// is dead. No acknowledged run is lost.
 func TestReplaceAllMachines(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -46,7 +47,7 @@ func TestReplaceAllMachines(t *testing.T) {
 				first := (c + k) % len(nodes)
 				through := slices.Concat(nodes[first:], nodes[:first])
 				mu.Unlock()
-				short, stop := context.WithTimeout(t.Context(), patience)
+				short, stop := context.WithTimeout(t.Context(), waitTimeout)
 				if _, err := m.trigger(short, through, "single", fmt.Sprintf("r%d.%d", c, k), ""); err != nil {
 					t.Error(err)
 				}
@@ -60,7 +61,7 @@ func TestReplaceAllMachines(t *testing.T) {
 	}
 	for i, old := range m.nodes[:3] {
 		fresh := m.add("--repo", "flows", "--join", net.JoinHostPort("127.0.0.1", strconv.Itoa(m.nodes[2].gossip)))
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if err := fresh.client.Readyz(t.Context()); err != nil {
 				return err.Error()
 			}
@@ -77,7 +78,7 @@ func TestReplaceAllMachines(t *testing.T) {
 			t.Fatal(out, err)
 		}
 		if i != 1 {
-			if status := old.wait(t, patience); status != removed || !strings.Contains(old.tail(3), "was removed from its mesh") {
+			if status := old.wait(t, waitTimeout); status != removed || !strings.Contains(old.tail(3), "was removed from its mesh") {
 				t.Fatalf("%s ended with status %d:\n%s", old.name, status, old.tail(3))
 			}
 		}
@@ -85,21 +86,21 @@ func TestReplaceAllMachines(t *testing.T) {
 	cancel()
 	wg.Wait()
 	m.ready()
-	m.settle(patience)
+	m.settle(waitTimeout)
 	acknowledged := 0
 	for _, e := range m.hist.all() {
 		if e.Op != "submit" || e.Phase != "ok" {
 			continue
 		}
 		acknowledged++
-		if _, err := m.result(m.nodes[5], e.Run, patience); err != nil {
+		if _, err := m.result(m.nodes[5], e.Run, waitTimeout); err != nil {
 			t.Errorf("the acknowledged run %s is lost: %v", e.Run, err)
 		}
 	}
 	started, _ := m.counts()
 	for token, n := range started {
-		if most := m.most(token); n > most {
-			t.Errorf("%d bodies of %s have begun, at most %d may", n, token, most)
+		if limit := m.limit(token); n > limit {
+			t.Errorf("%d bodies of %s have begun, at most %d may", n, token, limit)
 		}
 	}
 	t.Logf("%d runs were acknowledged, and all have an outcome", acknowledged)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// TestRestartOfAll ends all three nodes, as an operator does and then without warning: the history is there, and new
-// runs work.
+// TestRestartOfAll ends all three nodes, as an operator does and then without warning: the history
+// is there, and new runs work.
 func TestRestartOfAll(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -26,7 +26,7 @@ func TestRestartOfAll(t *testing.T) {
 		}
 	}
 	more("first")
-	m.settle(patience)
+	m.settle(waitTimeout)
 	for round, end := range []func(*node){(*node).stopped, (*node).killed} {
 		var wg sync.WaitGroup
 		for _, n := range m.nodes {
@@ -38,7 +38,7 @@ func TestRestartOfAll(t *testing.T) {
 		}
 		m.ready()
 		more(fmt.Sprintf("later%d.", round))
-		m.settle(patience)
+		m.settle(waitTimeout)
 		for _, n := range m.nodes {
 			for run, value := range want {
 				if got := compact(m.value(n, run)); got != value {
@@ -50,7 +50,8 @@ func TestRestartOfAll(t *testing.T) {
 	m.verify(true)
 }
 
-// TestRestartLosesWhatRan kills all three nodes while a body runs: it is given up, and everything else goes on.
+// TestRestartLosesWhatRan kills all three nodes while a body runs: it is given up, and everything
+// else goes on.
 func TestRestartLosesWhatRan(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -72,8 +73,8 @@ func TestRestartLosesWhatRan(t *testing.T) {
 	m.verify(false)
 }
 
-// TestRollingRestart stops and starts one node after the other, as an operator does, while clients submit without a
-// pause: no submission fails, no body is lost or runs twice.
+// TestRollingRestart stops and starts one node after the other, as an operator does, while clients
+// submit without a pause: no submission fails, no body is lost or runs twice.
 func TestRollingRestart(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -97,11 +98,12 @@ func TestRollingRestart(t *testing.T) {
 	}
 	wg.Wait()
 	t.Logf("%d submissions during 9 restarts, and 8 with the begin of each", stop())
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// submitting has three clients submit through all nodes without a pause. stop ends that and tells how many submissions there were.
+// submitting has three clients submit through all nodes without a pause. stop ends that and tells
+// how many submissions there were.
 func (m *mesh) submitting(prefix string) (stop func() int64) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var wg sync.WaitGroup
@@ -111,7 +113,7 @@ func (m *mesh) submitting(prefix string) (stop func() int64) {
 			for k := 0; ctx.Err() == nil; k++ {
 				first := (c + k) % 3
 				nodes := slices.Concat(m.nodes[first:], m.nodes[:first])
-				short, stop := context.WithTimeout(m.t.Context(), patience)
+				short, stop := context.WithTimeout(m.t.Context(), waitTimeout)
 				if _, err := m.trigger(short, nodes, "single", fmt.Sprintf("%s%d.%d", prefix, c, k), ""); err != nil {
 					m.t.Error(err)
 				}
@@ -133,8 +135,8 @@ func (m *mesh) submitting(prefix string) (stop func() int64) {
 	return stop
 }
 
-// TestStopWhileStarting tells a node to stop at every moment of its start: it ends, cleanly, and never with a stack
-// trace.
+// TestStopWhileStarting tells a node to stop at every moment of its start: it ends, cleanly, and
+// never with a stack trace.
 func TestStopWhileStarting(t *testing.T) {
 	slow(t)
 	t.Parallel()

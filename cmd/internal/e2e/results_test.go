@@ -19,7 +19,8 @@ def letter():
     return "# Month end\n\nAll **fine** <img src=x onerror='top.bad = 1'>"
 `
 
-// TestResultsAreShownAsWhatTheyAre: a list of records is a table, and a text with a heading is Markdown, in which nothing can run.
+// TestResultsAreShownAsWhatTheyAre: a list of records is a table, and a text with a heading is
+// Markdown, in which nothing can run.
 func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -70,7 +71,8 @@ func TestAFailureNamesItsStep(t *testing.T) {
 	}
 }
 
-// TestThePageSaysWhatRuns: a command is called like its schedule, and the form says if a run gets older code.
+// TestThePageSaysWhatRuns: a command is called like its schedule, and the form says if a run gets
+// older code.
 func TestThePageSaysWhatRuns(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -119,7 +121,7 @@ func TestAllFailedStepsAtOnce(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("The same error in 4 of 4 visit steps")
 	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Run these 4 again").click()`)
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		again := 0
 		for _, step := range document[struct {
 			Steps map[string]struct{ Executions map[string]struct{} }

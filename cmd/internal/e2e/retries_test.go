@@ -21,7 +21,7 @@ func (m *mesh) submitRetried(n *node, times int, target, token string, more ...a
 // submitTimed starts a run each of whose attempts may take so many milliseconds, 0 = any time.
 func (m *mesh) submitTimed(n *node, times, timeout int, target, token string, more ...any) (run string) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	m.retries[token] = times
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: n.name, Token: token})
@@ -35,7 +35,8 @@ func (m *mesh) submitTimed(n *node, times, timeout int, target, token string, mo
 	return got.RunID
 }
 
-// TestRetries has a body that fails twice, and the node killed that executes one: both runs end with a value.
+// TestRetries has a body that fails twice, and the node killed that executes one: both runs end
+// with a value.
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -60,7 +61,7 @@ func TestRetries(t *testing.T) {
 	}
 	m.retries["g"] = 1
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: "g", Node: leader.name, Token: "g"})
-	o := exe(t, m.dir, nil, patience, "coflux", "--host", leader.host(), "submit", "--retries", "1", "flows/flaky", `"g"`, "2")
+	o := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", leader.host(), "submit", "--retries", "1", "flows/flaky", `"g"`, "2")
 	end(checker.Event{Run: strings.TrimSpace(o.stdout)}, nil)
 	if o.status != 1 || !strings.Contains(o.stderr, "ValueError: not yet") {
 		t.Errorf("two failures with one retry: %s", o)
@@ -71,15 +72,16 @@ func TestRetries(t *testing.T) {
 		t.Errorf("the call that failed twice gave %s", got)
 	}
 	m.nodeDiesAndIsTriedAgain()
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 }
 
-// timesOut has each attempt of a body take too long: both end as timeouts, with their own time each, and are gone.
+// timesOut has each attempt of a body take too long: both end as timeouts, with their own time
+// each, and are gone.
 func (m *mesh) timesOut(n *node) {
 	m.t.Helper()
 	run := m.submitTimed(n, 1, 1500, "nap", "z", 600)
-	r, err := m.result(n, run, patience)
+	r, err := m.result(n, run, waitTimeout)
 	if err != nil || r.Type != client.ResultTimeout {
 		m.t.Fatalf("a run that takes too long: %v %v", r, err)
 	}
@@ -92,7 +94,7 @@ func (m *mesh) timesOut(n *node) {
 	}
 	for _, e := range m.effects() {
 		if e.Token == "z" {
-			await(m.t, patience, func() string {
+			await(m.t, waitTimeout, func() string {
 				if alive(e.PID) {
 					return "a body that took too long is alive"
 				}
@@ -118,7 +120,7 @@ func (m *mesh) nodeDiesAndIsTriedAgain() {
 		began := time.Now()
 		on.killed()
 		var second effect
-		await(m.t, patience, func() string {
+		await(m.t, waitTimeout, func() string {
 			for _, e := range m.effects() {
 				if e.Execution == run+":1:2" {
 					second = e

@@ -38,7 +38,7 @@ func (b *tab) look(width, height int, colours string) {
 	b.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": colours}}})
 }
 
-// picture gives the page as PNG.
+// picture returns the page as PNG.
 func (b *tab) picture() []byte {
 	b.t.Helper()
 	var answer struct{ Data string }
@@ -65,7 +65,7 @@ func (b *tab) press(keys ...string) {
 // is waits until an expression yields a text.
 func (b *tab) is(want, expression string) {
 	b.t.Helper()
-	await(b.t, patience, func() string {
+	await(b.t, waitTimeout, func() string {
 		if got := b.eval(expression); got != want {
 			return expression + " is " + got + ", not " + want
 		}
@@ -73,7 +73,8 @@ func (b *tab) is(want, expression string) {
 	})
 }
 
-// TestRunPage looks at a failed run in all sizes and colours, walks through it with the keyboard, and loses the node meanwhile.
+// TestRunPage looks at a failed run in all sizes and colours, walks through it with the keyboard,
+// and loses the node meanwhile.
 func TestRunPage(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -144,8 +145,8 @@ func (b *tab) worked() (seconds float64) {
 	return seconds
 }
 
-// TestPageStaysFluid watches a run of 2,001 steps with a row for each, of which the page draws only those in sight. With -v it says how much of the
-// time the page works.
+// TestPageStaysFluid watches a run of 2,001 steps with a row for each, of which the page draws only
+// those in sight. With -v it says how much of the time the page works.
 func TestPageStaysFluid(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -175,7 +176,8 @@ func TestPageStaysFluid(t *testing.T) {
 
 var pictures = flag.String("pictures", "", "write the pictures of the documentation into this directory")
 
-// TestPictures makes the pictures of the README from a real run of an example, which needs pandas and matplotlib:
+// TestPictures makes the pictures of the README from a real run of an example, which needs pandas
+// and matplotlib:
 //
 //	go test ./cmd/internal/e2e -run TestPictures -pictures "$PWD/node/docs/images"
 func TestPictures(t *testing.T) {

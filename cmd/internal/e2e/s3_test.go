@@ -34,7 +34,7 @@ func TestBackupInS3(t *testing.T) {
 	n, key := m.nodes[0], "id"
 	s3 := func(args ...string) output {
 		return exe(t, m.dir, []string{"COFLUX_HOST=" + n.host(), "AWS_ENDPOINT_URL=" + srv.URL, "AWS_ACCESS_KEY_ID=" + key, "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here"},
-			patience, "coflux", append([]string{"backup"}, args...)...)
+			waitTimeout, "coflux", append([]string{"backup"}, args...)...)
 	}
 	ok := func(want string, args ...string) {
 		t.Helper()
@@ -79,12 +79,13 @@ func TestBackupInS3(t *testing.T) {
 // hasValue waits for a run that has a value, whichever.
 func (m *mesh) hasValue(n *node, run string) {
 	m.t.Helper()
-	if r, err := m.result(n, run, patience); err != nil || !r.OK() {
+	if r, err := m.result(n, run, waitTimeout); err != nil || !r.OK() {
 		m.t.Fatalf("run %s: %+v %v", run, r, err)
 	}
 }
 
-// TestValuesInS3 has a value come into a bucket, and be read from there by a node that has lost its own copy.
+// TestValuesInS3 has a value come into a bucket, and be read from there by a node that has lost its
+// own copy.
 func TestValuesInS3(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -104,7 +105,7 @@ func TestValuesInS3(t *testing.T) {
 	n.env = append(n.env, "AWS_ENDPOINT_URL="+srv.URL, "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here")
 	n.start()
 	m.ready()
-	await(t, patience, func() string { // soon after its start
+	await(t, waitTimeout, func() string { // soon after its start
 		list, err := store.ListBucket("values", nil, gofakes3.ListBucketPage{})
 		if err != nil || len(list.Contents) == 0 || !strings.HasPrefix(list.Contents[0].Key, "of/") {
 			return fmt.Sprintf("nothing is in the bucket: %v", err)

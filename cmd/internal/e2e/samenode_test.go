@@ -55,7 +55,8 @@ def asks(token):
     return int(file.read_text())
 `
 
-// TestAStoppingNodeFinishesWithItsFiles stops a node whose workflow has yet to call tasks that only this node can run.
+// TestAStoppingNodeFinishesWithItsFiles stops a node whose workflow has yet to call tasks that only
+// this node can run.
 func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -75,7 +76,7 @@ func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
 		at = m.where(m.begun(name))
 		other := m.others(at)[0]
 		at.signal(t, syscall.SIGTERM)
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			doc, err := other.client.Sessions(t.Context(), m.workspace)
 			if err != nil {
 				return err.Error()
@@ -97,7 +98,8 @@ func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
 	}
 }
 
-// TestADurableRunLeavesItsFiles stops a node whose durable workflow waits for a person. It goes on elsewhere, where its files have to be made again.
+// TestADurableRunLeavesItsFiles stops a node whose durable workflow waits for a person. It goes on
+// elsewhere, where its files have to be made again.
 func TestADurableRunLeavesItsFiles(t *testing.T) {
 	t.Parallel()
 	slow(t)

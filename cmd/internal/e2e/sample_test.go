@@ -46,7 +46,8 @@ const mistakes = `(() => {
   return [...new Set([...cut, ...over])].slice(0, 5).join("\n");
 })()`
 
-// TestPagesOfABusyMesh looks at what the pages say of many runs, and that nothing of it is cut or hidden, in all widths and colours.
+// TestPagesOfABusyMesh looks at what the pages say of many runs, and that nothing of it is cut or
+// hidden, in all widths and colours.
 func TestPagesOfABusyMesh(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -98,7 +99,8 @@ func TestPagesOfABusyMesh(t *testing.T) {
 	}
 }
 
-// says has the page read other fields in a document than the node has in it, and looks at it again at once.
+// says has the page read other fields in a document than the node has in it, and looks at it again
+// at once.
 func (b *tab) says(path, fields string) {
 	b.t.Helper()
 	b.eval(`import("/live.js").then(({ live }) => {
@@ -151,7 +153,7 @@ func TestAMomentToTakeItBack(t *testing.T) {
 	press("Decline")
 	page.shows("Undo")
 	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // a tab that is closed does what was asked for
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.cli("inputs", "inspect", run+"/i1").stdout, "Status: dismissed") {
 			return "the question is open"
 		}

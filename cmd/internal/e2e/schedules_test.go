@@ -44,7 +44,7 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	leader.killed()
 	through := m.others(leader)[0].client
 	runs := map[string]bool{}
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		doc, err := through.Schedules(ctx, m.workspace)

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// telling says its secret in all the ways that people read, and passes it on. What it says of the marker is found, so that the
-// test notices if it looks in the wrong places.
+// telling says its secret in all the ways that people read, and passes it on. What it says of the
+// marker is found, so that the test notices if it looks in the wrong places.
 const telling = `
 import base64, glob, json, logging, os, subprocess
 from coflux import task, workflow
@@ -71,7 +71,8 @@ func (m *mesh) files() map[string]string {
 	return found
 }
 
-// TestSecretsAreFoundNowhere runs tasks with a secret, kills their node in the middle, and looks for the secret in all that is kept and told.
+// TestSecretsAreFoundNowhere runs tasks with a secret, kills their node in the middle, and looks
+// for the secret in all that is kept and told.
 func TestSecretsAreFoundNowhere(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -93,7 +94,7 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 	m.where(m.begun("fetch")).killed()
 	m.open("held")
 	n = m.running()[0]
-	result, err := m.result(n, run, patience)
+	result, err := m.result(n, run, waitTimeout)
 	if err != nil || result.Value == nil || compact(string(result.Value.Data)) != `[[31,1000,false,false],"cannot reach ***","***","marker-in-state"]` {
 		t.Fatalf("%s, %v", result.Raw, err)
 	}

@@ -17,7 +17,7 @@ import (
 // says waits until a node has written something, and returns the part in parentheses.
 func (n *node) says(pattern string) (found string) {
 	n.m.t.Helper()
-	await(n.m.t, patience, func() string {
+	await(n.m.t, waitTimeout, func() string {
 		text, _ := os.ReadFile(n.log)
 		match := regexp.MustCompile(pattern).FindStringSubmatch(string(text))
 		if match == nil {
@@ -44,8 +44,8 @@ func (m *mesh) secured(token string) {
 	}
 }
 
-// TestSecureMesh has three machines with addresses of their own form a mesh, with what the first one prints and nothing else. One is
-// removed, and stays out.
+// TestSecureMesh has three machines with addresses of their own form a mesh, with what the first
+// one prints and nothing else. One is removed, and stays out.
 func TestSecureMesh(t *testing.T) {
 	slow(t)
 	w := newWires(t, 3)
@@ -63,7 +63,7 @@ func TestSecureMesh(t *testing.T) {
 		}
 	}
 	before := m.token
-	o := exe(t, m.dir, []string{"COFLUX_HOST=https://" + first.host(), "COFLUX_TOKEN=" + before}, patience, "coflux", "rotate-secret")
+	o := exe(t, m.dir, []string{"COFLUX_HOST=https://" + first.host(), "COFLUX_TOKEN=" + before}, waitTimeout, "coflux", "rotate-secret")
 	if o.status != 0 {
 		t.Fatal(o)
 	}
@@ -71,17 +71,18 @@ func TestSecureMesh(t *testing.T) {
 	for _, n := range m.nodes {
 		m.value(n, m.submit(n, "parent", "again-"+n.name, ""))
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 	m.keepsItsKeys(first, before)
-	if o := exe(t, m.dir, nil, patience, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
+	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
 		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
 		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "clients of this mesh need tokens") {
 		t.Errorf("a node with --insecure opens the mesh: %s", o)
 	}
 }
 
-// keepsItsKeys stops the mesh, and looks for its secret and its tokens where they do not belong. The first node has shown the tokens once.
+// keepsItsKeys stops the mesh, and looks for its secret and its tokens where they do not belong.
+// The first node has shown the tokens once.
 func (m *mesh) keepsItsKeys(first *node, shown string) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join(first.dir, "mesh-secret"))
@@ -128,8 +129,8 @@ func (m *mesh) keepsItsKeys(first *node, shown string) {
 	}
 }
 
-// TestInsecureMeshBecomesSecure stops all nodes of an insecure mesh while a durable workflow waits, and starts them with the files of
-// 'coflux-node init'.
+// TestInsecureMeshBecomesSecure stops all nodes of an insecure mesh while a durable workflow waits,
+// and starts them with the files of 'coflux-node init'.
 func TestInsecureMeshBecomesSecure(t *testing.T) {
 	slow(t)
 	w := newWires(t, 3)
@@ -151,7 +152,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 		n.stopped()
 	}
 	keys := filepath.Join(m.dir, "keys")
-	if o := exe(t, m.dir, nil, patience, "coflux-node", "init", "--data-dir", first.dir, "--out", keys); o.status != 0 {
+	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "init", "--data-dir", first.dir, "--out", keys); o.status != 0 {
 		t.Fatal(o)
 	}
 	token, err := os.ReadFile(filepath.Join(keys, "admin-token"))
@@ -171,6 +172,6 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	if got := m.value(m.nodes[1], waits); got != "1" {
 		t.Errorf("the workflow that waited gave %s", got)
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(false)
 }

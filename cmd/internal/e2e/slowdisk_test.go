@@ -25,7 +25,7 @@ func (n *node) slowDisk(delay time.Duration) (fast func()) {
 	calls := filepath.Join(n.m.dir, n.name+".fsyncs")
 	p := launch(n.m.t, n.log, n.m.dir, []string{strace, "-f", "-q", "-p", fmt.Sprint(n.pid()), "-o", calls, "-e", "trace=fsync,fdatasync",
 		"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%d", delay.Microseconds())})
-	await(n.m.t, patience, func() string {
+	await(n.m.t, waitTimeout, func() string {
 		if !p.running() {
 			n.m.t.Skipf("a process cannot be traced here: %s", n.tail(3))
 		}
@@ -55,8 +55,9 @@ func (n *node) tracer() (pid int) {
 	return pid
 }
 
-// TestSlowDisks slows the disk of a follower and then that of the leader down, while values, files and log lines are written that all
-// nodes have to hold: nothing is lost, and a slow follower does not cost the leader its lead.
+// TestSlowDisks slows the disk of a follower and then that of the leader down, while values, files
+// and log lines are written that all nodes have to hold: nothing is lost, and a slow follower does
+// not cost the leader its lead.
 func TestSlowDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -103,14 +104,14 @@ func TestSlowDisks(t *testing.T) {
 	m.open("s")
 	all := compact(m.value(leads, talks))
 	for _, n := range m.nodes {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if got := fmt.Sprint(m.lines(n, talks)); got != all {
 				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, all)
 			}
 			return ""
 		})
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }
 
@@ -139,8 +140,8 @@ func TestAssetsOnSlowDisks(t *testing.T) {
 	}
 }
 
-// TestLeaderOnASlowDiskHandsOver slows the disk of the leader down while runs are submitted: a node with a fast disk takes the
-// lead, and keeps it, also after the disk is fast again.
+// TestLeaderOnASlowDiskHandsOver slows the disk of the leader down while runs are submitted: a node
+// with a fast disk takes the lead, and keeps it, also after the disk is fast again.
 func TestLeaderOnASlowDiskHandsOver(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -165,7 +166,7 @@ func TestLeaderOnASlowDiskHandsOver(t *testing.T) {
 	fast := victim.slowDisk(200 * time.Millisecond)
 	began := time.Now()
 	for i := 0; m.leader() == victim; i++ {
-		if time.Since(began) > patience {
+		if time.Since(began) > waitTimeout {
 			t.Fatalf("%s still leads, on a disk that takes 200 ms for each sync", victim.name)
 		}
 		t.Logf("a submit takes %s", work(fmt.Sprint("slow", i, "-"), 5)[2])
@@ -177,6 +178,6 @@ func TestLeaderOnASlowDiskHandsOver(t *testing.T) {
 	if leads := m.leader(); leads != next {
 		t.Errorf("the lead went on from %s to %s", next.name, leads.name)
 	}
-	m.settle(patience)
+	m.settle(waitTimeout)
 	m.verify(true)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestWorkflowCallsWorkflow runs a workflow that calls another: that is a run of its own, and ends with its caller's.
+// TestWorkflowCallsWorkflow runs a workflow that calls another: that is a run of its own, and ends
+// with its caller's.
 func TestWorkflowCallsWorkflow(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
@@ -33,12 +34,12 @@ func TestWorkflowCallsWorkflow(t *testing.T) {
 
 	run = m.submit(n, "outer", "c", "never")
 	body := m.begun("c.1")
-	o := exe(t, m.dir, nil, patience, "coflux", "--host", n.host(), "runs", "cancel", run)
+	o := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", n.host(), "runs", "cancel", run)
 	if o.status != 0 {
 		t.Errorf("runs cancel: %s", o)
 	}
-	m.settle(patience)
-	await(t, patience, func() string {
+	m.settle(waitTimeout)
+	await(t, waitTimeout, func() string {
 		if alive(body.PID) {
 			return "the body of the called workflow lives on"
 		}

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestStormAcrossFailover fires 200 triggers at all nodes while the leader is killed: every one is acknowledged, and
-// finishes exactly once. The leader serves nothing, so that no body dies with it.
+// TestStormAcrossFailover fires 200 triggers at all nodes while the leader is killed: every one is
+// acknowledged, and finishes exactly once. The leader serves nothing, so that no body dies with it.
 func TestStormAcrossFailover(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -31,7 +31,7 @@ func TestStormAcrossFailover(t *testing.T) {
 	}
 	began, killed := m.storm(200, leader)
 	t.Logf("all triggers were answered %s after the death of the leader", time.Since(killed).Round(time.Millisecond))
-	m.settle(patience)
+	m.settle(waitTimeout)
 	t.Logf("all runs were finished %s after the first trigger", time.Since(began).Round(time.Millisecond))
 	m.verify(true)
 	values := m.values()
@@ -48,7 +48,7 @@ func TestStormAcrossFailover(t *testing.T) {
 // storm fires triggers at all nodes and kills one after a third of them was answered.
 func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	jobs := make(chan int)

@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// evil serves web pages under a name of its own, evil.test, which the browser finds at 127.0.0.2. What is no request for a page it
-// passes on to a port of the same number on 127.0.0.1: so the browser sees what it would see after a change of the name's address.
+// evil serves web pages under a name of its own, evil.test, which the browser finds at 127.0.0.2.
+// What is no request for a page it passes on to a port of the same number on 127.0.0.1: so the
+// browser sees what it would see after a change of the name's address.
 func evil(t *testing.T, port int) net.Addr {
 	t.Helper()
 	ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.2", strconv.Itoa(port)))
@@ -47,7 +48,8 @@ func passOn(c net.Conn, port int) {
 	_, _ = io.Copy(c, node)
 }
 
-// attack has the page send what a node would take from another node or from a client, and gives what the page could read.
+// attack has the page send what a node would take from another node or from a client, and gives
+// what the page could read.
 func (b *tab) attack(base, mode, session string) string {
 	b.t.Helper()
 	b.eval(fmt.Sprintf(`(async () => {
@@ -71,7 +73,7 @@ func (b *tab) attack(base, mode, session string) string {
 		window.read = read.join("\n");
 	})()`, base, mode, session))
 	var read string
-	await(b.t, patience, func() string {
+	await(b.t, waitTimeout, func() string {
 		if read = b.eval(`window.read ?? "sending"`); read == "sending" {
 			return "the page is still sending"
 		}
@@ -80,7 +82,8 @@ func (b *tab) attack(base, mode, session string) string {
 	return read
 }
 
-// TestWebPagesReachNoPort opens pages of a foreign site that attack the three ports of a node, as themselves and by DNS rebinding.
+// TestWebPagesReachNoPort opens pages of a foreign site that attack the three ports of a node, as
+// themselves and by DNS rebinding.
 func TestWebPagesReachNoPort(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -112,7 +115,7 @@ func TestWebPagesReachNoPort(t *testing.T) {
 	for port, number := range map[string]int{"HTTP": n.http, "peer": n.peer, "gossip": n.gossip} {
 		evil(t, number)
 		page.eval(fmt.Sprintf(`location.href = "http://evil.test:%d/"`, number))
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if at := page.eval("location.port + document.body?.innerText"); at != strconv.Itoa(number)+"evil" {
 				return "the page is still " + at
 			}

@@ -116,7 +116,7 @@ func TestSuspension(t *testing.T) {
 	run := document[struct{ RunID string }](n, "submit", "suspensions/collects", `"c"`, `"five"`, `"six"`, "--no-wait").RunID
 	m.begun("c.five")
 	m.open("six")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["c.six"] != 1 {
 			return "the second child does not end"
 		}
@@ -160,7 +160,7 @@ func (m *mesh) suspends(n *node, token, timeout, one, two string) {
 func (m *mesh) suspended(n *node, token, run string) {
 	m.t.Helper()
 	body := m.begun(token)
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		if syscall.Kill(body.PID, 0) == nil {
 			return "the process of the suspended execution lives"
 		}
@@ -171,7 +171,8 @@ func (m *mesh) suspended(n *node, token, run string) {
 	})
 }
 
-// TestSuspensionOutlivesNodes kills a node, the leader if it can be, while an execution is suspended.
+// TestSuspensionOutlivesNodes kills a node, the leader if it can be, while an execution is
+// suspended.
 func TestSuspensionOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -190,7 +191,7 @@ func TestSuspensionOutlivesNodes(t *testing.T) {
 	up.said(`\nResult: `, "runs", "inspect", "--wait", run)
 	up.said(`^"?w\.b"?\n$`, "runs", "result", run)
 	m.open("a")
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["w.a"] != 1 {
 			return "the other child of the suspended attempt does not go on"
 		}

@@ -46,8 +46,8 @@ func nodesOf(t *testing.T, document string) map[int]string {
 	return nodes
 }
 
-// TestTags holds work back until a node comes that has its tags, says why, and gives each step to the node that it is
-// for.
+// TestTags holds work back until a node comes that has its tags, says why, and gives each step to
+// the node that it is for.
 func TestTags(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -110,7 +110,8 @@ def write(text):
     return read.map([str(Path("left.txt").resolve())] * 8)
 `
 
-// TestSameNode has tasks read what their caller has left in its own directory, while another node is free.
+// TestSameNode has tasks read what their caller has left in its own directory, while another node
+// is free.
 func TestSameNode(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)

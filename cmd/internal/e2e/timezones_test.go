@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestNewerTimeZoneRules updates the system's rules under running nodes: those of the leader move the
-// stored due time, and the node with the older rules is named.
+// TestNewerTimeZoneRules updates the system's rules under running nodes: those of the leader move
+// the stored due time, and the node with the older rules is named.
 func TestNewerTimeZoneRules(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -41,7 +41,7 @@ func TestNewerTimeZoneRules(t *testing.T) {
 			return ""
 		}
 	}
-	await(t, patience, dueAt(19))
+	await(t, waitTimeout, dueAt(19))
 
 	archive, err := zip.OpenReader(filepath.Join(repository(t), "scheduler", "timezones", "zoneinfo.zip"))
 	if err != nil {
@@ -62,8 +62,8 @@ func TestNewerTimeZoneRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, 2*patience, dueAt(22))
-	await(t, patience, func() string {
+	await(t, 2*waitTimeout, dueAt(22))
+	await(t, waitTimeout, func() string {
 		if out := leader.cli("nodes"); !strings.Contains(out.String(), m.others(leader)[0].name+" has the time zone rules") {
 			return out.String()
 		}

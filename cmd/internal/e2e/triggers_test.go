@@ -20,7 +20,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// The examples of the page about triggers run as they stand there, but for their places and pauses. They go on when the leader dies.
+// The examples of the page about triggers run as they stand there, but for their places and pauses.
+// They go on when the leader dies.
 func TestTriggersOfTheDocumentation(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -95,10 +96,10 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	for _, name := range []string{"report", "complain", "load", "merge", "confirm", "reprice"} {
 		coflux("triggers", "resume", name)
 	}
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load")
-		if trouble := doc.Value["drop/load"].Trouble; !strings.Contains(trouble, "the folder "+drop+" does not exist") {
-			return fmt.Sprintf("the trouble is %q, %v", trouble, err)
+		if problem := doc.Value["drop/load"].Trouble; !strings.Contains(problem, "the folder "+drop+" does not exist") {
+			return fmt.Sprintf("the trouble is %q, %v", problem, err)
 		}
 		return ""
 	})
@@ -107,7 +108,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	results := func(want ...string) {
 		t.Helper()
 		slices.Sort(want)
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			list, err := n.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
 			if err != nil {
 				return err.Error()
@@ -136,7 +137,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	results(want...)
 
 	leader.killed()
-	await(t, patience, func() string { // or the next runs may go to the dead node, and be lost with it
+	await(t, waitTimeout, func() string { // or the next runs may go to the dead node, and be lost with it
 		if doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load"); err != nil || doc.Value["drop/load"].Looked == nil {
 			return fmt.Sprint("the next leader has not looked: ", err)
 		}

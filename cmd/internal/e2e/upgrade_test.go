@@ -12,9 +12,9 @@ import (
 )
 
 // TestUpgradeAndBack upgrades a mesh node by node under load, from each commit in .ci/baseline to
-// this build, back, and forward to a version with a new format. The format is refused until the last
-// node is upgraded. After its first use, an older node refuses to start and damages nothing. No
-// submission fails, and no run is lost or executed twice.
+// this build, back, and forward to a version with a new format. The format is refused until the
+// last node is upgraded. After its first use, an older node refuses to start and damages nothing.
+// No submission fails, and no run is lost or executed twice.
 func TestUpgradeAndBack(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -64,11 +64,11 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	} else if err != nil {
 		t.Errorf("all nodes support calendars, and their first use returned: %v", err)
 	}
-	if out := exe(t, m.dir, nil, patience, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
+	if out := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}
 	roll(next, last)
-	await(t, patience, func() string { // the leader notes the upgrade within a moment
+	await(t, waitTimeout, func() string { // the leader notes the upgrade within a moment
 		if err := last.client.PauseWorkspace(t.Context(), m.workspace); err != nil {
 			return err.Error()
 		}
@@ -78,12 +78,12 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 		t.Fatal(err)
 	}
 	t.Logf("%d submissions during the upgrades", stop())
-	m.settle(patience)
+	m.settle(waitTimeout)
 
 	last.stopped()
 	last.program = old
 	last.start()
-	if status := last.wait(t, patience); status != 1 || !strings.Contains(last.tail(1), "install version 9.0.0") {
+	if status := last.wait(t, waitTimeout); status != 1 || !strings.Contains(last.tail(1), "install version 9.0.0") {
 		t.Errorf("the older version ended with status %d and said: %s", status, last.tail(1))
 	}
 	last.program = next
@@ -92,7 +92,8 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	m.verify(true)
 }
 
-// nextVersion builds the present source with one more row in the table of formats, as if pausing a workspace were new.
+// nextVersion builds the present source with one more row in the table of formats, as if pausing a
+// workspace were new.
 func nextVersion(t *testing.T) (program string) {
 	t.Helper()
 	root, dir := repository(t), t.TempDir()

@@ -17,7 +17,7 @@ import (
 // runs lists all runs as a node sees them, by id.
 func (m *mesh) runs(n *node) map[string]client.RunSummary {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	all := map[string]client.RunSummary{}
 	for cursor := ""; ; {
@@ -35,12 +35,13 @@ func (m *mesh) runs(n *node) map[string]client.RunSummary {
 	}
 }
 
-// settle waits until nothing is queued or running. It gives up when for so long nothing has come to an end.
+// settle waits until nothing is queued or running. It gives up when for so long nothing has come to
+// an end.
 func (m *mesh) settle(still time.Duration) {
 	m.t.Helper()
-	least := -1
+	minimum := -1
 	for {
-		left := least
+		left := minimum
 		what := poll(still, func() string {
 			ctx, cancel := context.WithTimeout(m.t.Context(), 12*time.Second)
 			defer cancel()
@@ -48,7 +49,7 @@ func (m *mesh) settle(still time.Duration) {
 			if err != nil {
 				return err.Error()
 			}
-			if left = len(queue.Value); left == 0 || least < 0 || left < least {
+			if left = len(queue.Value); left == 0 || minimum < 0 || left < minimum {
 				return ""
 			}
 			for id, q := range queue.Value {
@@ -59,14 +60,15 @@ func (m *mesh) settle(still time.Duration) {
 		if what != "" {
 			m.t.Fatalf("for %s nothing came to an end: %s (I7)", still, what)
 		}
-		if least = left; left == 0 {
+		if minimum = left; left == 0 {
 			return
 		}
 	}
 }
 
-// verify checks the promises over all that happened. Nothing may be running any more. exactly is for histories in which
-// no executing node was lost: each body of an acknowledged run ran once and to its end.
+// verify checks the promises over all that happened. Nothing may be running any more. exactly is
+// for histories in which no executing node was lost: each body of an acknowledged run ran once and
+// to its end.
 func (m *mesh) verify(exactly bool) {
 	m.t.Helper()
 	up := m.running()
@@ -85,8 +87,8 @@ func (m *mesh) verify(exactly bool) {
 		}
 	}
 	for token, n := range started {
-		if most := m.most(token); n > most {
-			m.t.Errorf("%d bodies of %s have begun, at most %d may (I5)", n, token, most)
+		if limit := m.limit(token); n > limit {
+			m.t.Errorf("%d bodies of %s have begun, at most %d may (I5)", n, token, limit)
 		}
 	}
 	for _, e := range m.effects() {
@@ -100,9 +102,10 @@ func (m *mesh) verify(exactly bool) {
 	m.check(events)
 }
 
-// most is how many bodies of a token may begin. Those that begin with "any." are called by several runs, a
-// patient one (.p) is suspended, a trek (.t) is durable, and what they have called and lost they call again; what the module's web calls ends in a letter for its kind.
-func (m *mesh) most(token string) int {
+// limit is how many bodies of a token may begin. Those that begin with "any." are called by several
+// runs, a patient one (.p) is suspended, a trek (.t) is durable, and what they have called and lost
+// they call again; what the module's web calls ends in a letter for its kind.
+func (m *mesh) limit(token string) int {
 	switch {
 	case strings.HasPrefix(token, "any."), strings.Contains(token+".", ".p."), strings.Contains(token+".", ".t."):
 		return 1_000_000

@@ -23,7 +23,7 @@ type madeWebhook struct{ Path, Address, Secret, AddressWithSecret string }
 // sendForm posts a form, again while the mesh has no leader, and gives the answer.
 func (m *mesh) sendForm(address, form string, status int, header ...string) (answer string) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		r, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, address, strings.NewReader(form))
 		if err != nil {
 			m.t.Fatal(err)
@@ -49,8 +49,8 @@ func (m *mesh) sendForm(address, form string, status int, header ...string) (ans
 	return answer
 }
 
-// TestWebhooks does what the documentation says, through a proxy that has the mesh below a path. A delivery is still known when the node that
-// took it is dead, and no file has a secret.
+// TestWebhooks does what the documentation says, through a proxy that has the mesh below a path. A
+// delivery is still known when the node that took it is dead, and no file has a secret.
 func TestWebhooks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -170,7 +170,7 @@ func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	old.program = current
 	old.start()
 	m.ready()
-	await(t, patience, func() string { // the leader notes the upgrade within a moment
+	await(t, waitTimeout, func() string { // the leader notes the upgrade within a moment
 		return upgraded.cli("webhooks", "update", "pushes", "--id", "body:id", "--per-minute", "60").stderr
 	})
 	if first, second := send(old, "id=2", 202), send(upgraded, "id=2", 202); !strings.Contains(first, `"repeated":false`) || !strings.Contains(second, `"repeated":true`) {
@@ -179,7 +179,7 @@ func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	old.stopped()
 	old.program = oldProgram
 	old.start()
-	if status := old.wait(t, patience); status != 1 || !strings.Contains(old.tail(1), "install version 0.2.0") {
+	if status := old.wait(t, waitTimeout); status != 1 || !strings.Contains(old.tail(1), "install version 0.2.0") {
 		t.Errorf("the older version ended with status %d and said: %s", status, old.tail(1))
 	}
 }

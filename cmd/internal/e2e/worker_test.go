@@ -87,7 +87,7 @@ func (m *mesh) worker(at string, args ...string) *proc {
 // served waits until so many agents are connected.
 func (m *mesh) served(n *node, agents int) {
 	m.t.Helper()
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		if doc, err := n.client.Sessions(m.t.Context(), m.workspace); err == nil && len(doc.Value) == agents {
 			return ""
 		}
@@ -95,8 +95,8 @@ func (m *mesh) served(n *node, agents int) {
 	})
 }
 
-// TestWorker attaches a process to one of three nodes that run nothing, through a proxy. What it runs survives the death of
-// the leader and of the node that it is attached to, and is run once.
+// TestWorker attaches a process to one of three nodes that run nothing, through a proxy. What it
+// runs survives the death of the leader and of the node that it is attached to, and is run once.
 func TestWorker(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -118,7 +118,7 @@ func TestWorker(t *testing.T) {
 	at.start()
 	leader.start()
 	for _, n := range m.nodes {
-		await(t, patience, func() string {
+		await(t, waitTimeout, func() string {
 			if err := n.client.Readyz(t.Context()); err != nil {
 				return n.name + " is not ready: " + err.Error()
 			}
@@ -141,7 +141,7 @@ func TestWorker(t *testing.T) {
 	run = m.submit(far, "single", "b", "gate-b")
 	m.begun("b")
 	w.signal(t, syscall.SIGTERM)
-	await(t, patience, func() string {
+	await(t, waitTimeout, func() string {
 		doc, err := far.client.Sessions(t.Context(), m.workspace)
 		if err != nil {
 			return err.Error()
@@ -154,7 +154,7 @@ func TestWorker(t *testing.T) {
 		return "the worker does not drain"
 	})
 	m.open("gate-b")
-	if status := w.wait(t, patience); status != 0 {
+	if status := w.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the worker ended with status %d", status)
 	}
 	if got := m.value(far, run); got != `"b"` {
@@ -167,7 +167,7 @@ func TestWorker(t *testing.T) {
 func (m *mesh) workerSpeaks(n *node) {
 	m.t.Helper()
 	run := m.submit(n, "talk", "spoken", "")
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		page, err := n.client.Logs(m.t.Context(), client.LogQuery{Run: run})
 		if err != nil {
 			return err.Error()
@@ -185,7 +185,8 @@ func (m *mesh) workerSpeaks(n *node) {
 	})
 }
 
-// TestWorkerDies kills a worker: its guard says so through the node, and its execution is abandoned at once.
+// TestWorkerDies kills a worker: its guard says so through the node, and its execution is abandoned
+// at once.
 func TestWorkerDies(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -199,7 +200,7 @@ func TestWorkerDies(t *testing.T) {
 	body := m.begun("a")
 	w.kill(t)
 	began := time.Now()
-	m.abandoned(n, run, patience)
+	m.abandoned(n, run, waitTimeout)
 	if took := time.Since(began); took > abandonAfter-late/2 {
 		t.Errorf("the loss was noticed after %s only: the guard's word did not arrive", took)
 	}

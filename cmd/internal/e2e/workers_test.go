@@ -9,8 +9,8 @@ import (
 // manyWorkers are attached to one node.
 const manyWorkers = 40
 
-// TestManyWorkers attaches forty workers with one slot each to one node. A body runs in each of them when the node is
-// killed; it comes back, they come back to it, and each body has run once.
+// TestManyWorkers attaches forty workers with one slot each to one node. A body runs in each of
+// them when the node is killed; it comes back, they come back to it, and each body has run once.
 func TestManyWorkers(t *testing.T) {
 	slow(t)
 	t.Parallel()

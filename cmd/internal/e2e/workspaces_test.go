@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestWorkspaces takes workspaces through their life on a mesh of three nodes: each command goes to another node than the
-// one that looks at what became of it.
+// TestWorkspaces takes workspaces through their life on a mesh of three nodes: each command goes to
+// another node than the one that looks at what became of it.
 func TestWorkspaces(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -84,8 +84,8 @@ func (m *mesh) spacesRename(n1, n2, n3 *node) {
 	n2.said(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
 }
 
-// spacesArchive: what runs is killed, nothing is accepted any more, the history stays, the name is free, and the node
-// that served it does so again when somebody creates it.
+// spacesArchive: what runs is killed, nothing is accepted any more, the history stays, the name is
+// free, and the node that served it does so again when somebody creates it.
 func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 	m.t.Helper()
 	if o := n1.cli("workspaces", "archive", "-o", "json"); o.status != 2 || !strings.Contains(o.stderr, `"details":{"workspaceId":"has_dependencies"}`) {
@@ -111,7 +111,7 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 		m.t.Errorf("after the archive: %s", o)
 	}
 	lost, _, _ := strings.Cut(body.Execution, ":")
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		doc, err := n1.client.Run(m.t.Context(), old, lost)
 		if err != nil {
 			return err.Error()
@@ -127,14 +127,14 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 	if doc, err := n2.client.Run(m.t.Context(), old, run); err != nil || len(doc.Value.Steps[run+":1"].Executions) != 2 {
 		m.t.Errorf("the history: %v", err)
 	}
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		if !strings.Contains(n3.tail(50), "nothing is served here for now") {
 			return "the node does not say that it serves nothing: " + n3.tail(50)
 		}
 		return ""
 	})
 	n1.said(`^Created workspace 'staging'\.\n$`, "workspaces", "create", "staging")
-	await(m.t, patience, func() string {
+	await(m.t, waitTimeout, func() string {
 		if o := n1.cli("manifests", "inspect", "-w", "staging"); !strings.Contains(o.stdout, "single(token, gate)") {
 			return "what the node serves is not registered in the new workspace: " + o.String()
 		}

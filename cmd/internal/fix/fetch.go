@@ -43,14 +43,14 @@ if __name__ == "__main__":
     main(folder, debugger="--pdb" in sys.argv)
 `
 
-// fetcher fills the folder of a step.
+// fetcher populates the workbench of a step.
 type fetcher struct {
 	*Folder
 	c         *client.Client
 	workspace string
 	run       string
 	step      *client.Step
-	// ran is the latest attempt that a node has got, or the latest one if there is none.
+	// ran is the latest attempt that was assigned to a node, or the latest attempt if none was.
 	ran *client.Execution
 }
 
@@ -107,7 +107,7 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 	}
 	script := fmt.Sprintf(debugTemplate, f.Step, f.step.Target, filepath.ToSlash(f.Python))
 	if err := errors.Join(os.CopyFS(f.metaPath("sdk"), sdk.Files), os.WriteFile(filepath.Join(dir, DebugScript), []byte(script), 0o644),
-		os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o644), // so that neither Git nor a deployment of the project around it takes the folder
+		os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o644), // keeps the directory out of Git and out of deployments of the enclosing project
 		f.Save()); err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (f *fetcher) addDifference(format string, args ...any) {
 	f.Differences = append(f.Differences, fmt.Sprintf(format, args...))
 }
 
-// fetchCode unpacks the deployed code, and gives the description of its packages, nil if it has none.
+// fetchCode unpacks the deployed code and returns its environment spec, or nil if it has none.
 func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage, error) {
 	if f.ran.Deployment == nil && f.ran.Files != "" {
 		f.Code = filepath.Dir(f.Dir)
@@ -182,10 +182,11 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 	return v.Environment, err
 }
 
-// fetchPython chooses an interpreter like that of the node, and installs the packages of the deployment for it.
+// fetchPython selects an interpreter that matches the node's, and installs the deployment's
+// packages for it.
 func (f *fetcher) fetchPython(ctx context.Context, given string, spec json.RawMessage) error {
 	var node client.Node
-	if nodes, err := f.c.Nodes(ctx); err == nil && f.ran.Node != nil { // without it, only the comparison is missing
+	if nodes, err := f.c.Nodes(ctx); err == nil && f.ran.Node != nil { // on error, only the comparison is skipped
 		if i := slices.IndexFunc(nodes.Value.Nodes, func(n client.Node) bool { return n.Name == *f.ran.Node }); i >= 0 {
 			node = nodes.Value.Nodes[i]
 		}
@@ -255,7 +256,8 @@ func (f *fetcher) needsBatches(ctx context.Context) bool {
 	})
 }
 
-// fetchValues stores the values of the step with all their blobs and files, so that it runs without the mesh.
+// fetchValues saves the step's values with all their blobs and files, so that the step can run
+// without the mesh.
 func (f *fetcher) fetchValues(ctx context.Context) error {
 	doc, err := f.c.StepValues(ctx, f.workspace, f.run, strconv.Itoa(f.step.StepNumber))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package fix manages the local folder of 'coflux fix': the code, packages and arguments of a failed
-// step, and the result of running it on this machine.
+// Package fix manages the local folder of 'coflux fix': the code, packages and arguments of a
+// failed step, and the result of running it on this machine.
 package fix
 
 import (
@@ -25,8 +25,8 @@ func (f *Folder) Project() (*deploy.Project, error) {
 	if f.Script {
 		return deploy.ReadScript(filepath.Join(f.CodeDir(), f.Modules[0]+".py"))
 	}
-	const most = 1 << 40 // it was accepted before
-	p, err := deploy.ReadProject(f.CodeDir(), f.Deployment, most)
+	const maxSize = 1 << 40 // it was accepted before
+	p, err := deploy.ReadProject(f.CodeDir(), f.Deployment, maxSize)
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (f *Folder) Project() (*deploy.Project, error) {
 		}
 	}
 	slices.Sort(files)
-	p.Bundle, err = bundle.Pack(f.CodeDir(), bundle.Options{Only: slices.Compact(files), MaxSize: most})
+	p.Bundle, err = bundle.Pack(f.CodeDir(), bundle.Options{Only: slices.Compact(files), MaxSize: maxSize})
 	return p, err
 }
 
@@ -45,7 +45,8 @@ func (f *Folder) Project() (*deploy.Project, error) {
 const (
 	DebugScript = "debug.py"
 	codeDir     = "code"
-	// metaDir has metaFile, the values of the step, their blobs, the environment and the package coflux.
+	// metaDir has metaFile, the values of the step, their blobs, the environment and the package
+	// coflux.
 	metaDir  = ".coflux"
 	metaFile = "bench.json"
 )
@@ -53,16 +54,18 @@ const (
 // Folder is a folder into which a step was fetched.
 type Folder struct {
 	Dir string `json:"-"`
-	// Word is how the user has named the step, and Step its id.
+	// Word is the step as the user named it, and Step is its ID.
 	Word      string `json:"word"`
 	Step      string `json:"step"`
 	Workspace string `json:"workspace"`
 	Python    string `json:"python"`
 	HashSeed  int64  `json:"hashSeed,omitempty"` // the PYTHONHASHSEED of the mesh; 0 if unknown
-	// Code is where the project is, and Path where its modules are. They are relative to the folder if the code was fetched.
+	// Code is the project directory, and Path is its module search path. Both are relative to dir
+	// if the code was fetched.
 	Code string   `json:"code"`
 	Path []string `json:"path"`
-	// Deployment is "" if the nodes have the code by themselves. Bundle is the one on which the folder is based, and Files has the digests of its files.
+	// Deployment is "" if the nodes have their own copy of the code. Bundle is the bundle that the
+	// workbench is based on, and Files holds the digests of its files.
 	Deployment  string            `json:"deployment"`
 	Script      bool              `json:"script"`
 	Modules     []string          `json:"modules"`
@@ -73,7 +76,8 @@ type Folder struct {
 
 func folderName(word string) string { return "fix-" + strings.ReplaceAll(word, ":", "-") }
 
-// Find gives the folder of a step in a directory, or the one that the directory is in; nil if there is none.
+// Find returns the folder of a step in a directory, or the one that the directory is in; nil if
+// there is none.
 func Find(dir, word string) (*Folder, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

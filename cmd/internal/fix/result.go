@@ -17,7 +17,7 @@ import (
 type LocalResult struct {
 	// Value is the result, for RepairRequest.ResultValue. Its blobs are in the folder.
 	Value string
-	// Problem says why the result cannot be used, or is "".
+	// Problem is the reason why the result cannot be used, or "".
 	Problem string
 }
 

@@ -1,4 +1,4 @@
-// Package flaghelp writes the flags of a command as its help shows them.
+// Package flaghelp formats the flags of a command for its help.
 package flaghelp
 
 import (
@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// leastRoom is how many characters the text of a flag needs beside its name.
-const leastRoom = 36
+// minUsageWidth is the minimum number of columns needed to print a flag's usage beside its name.
+const minUsageWidth = 36
 
-// Text is one line per flag: its names, what it takes, what it means, its default. Long texts go on
-// below themselves.
+// Text returns one line per flag, with its names, value placeholder, usage and default. Long lines
+// wrap with a hanging indent.
 func Text(width int, flags ...*pflag.Flag) string {
 	heads := make([]string, len(flags))
 	widest := 0
@@ -23,7 +23,7 @@ func Text(width int, flags ...*pflag.Flag) string {
 		widest = max(widest, utf8.RuneCountInString(heads[i]))
 	}
 	indent := 2 + widest + 3
-	if width-indent < leastRoom { // the texts stand below the names
+	if width-indent < minUsageWidth { // put the usage below the names
 		indent = 10
 	}
 	var b strings.Builder
@@ -45,14 +45,14 @@ func Text(width int, flags ...*pflag.Flag) string {
 	return b.String()
 }
 
-// Print writes a text and the flags behind it, as wide as a terminal is.
+// Print writes text followed by the flags, wrapped to the terminal width.
 func Print(out io.Writer, text string, flags *pflag.FlagSet) {
 	width := Width(out)
-	fmt.Fprint(out, Prose(text, width)+"\n"+Text(width, Shown(flags)...))
+	fmt.Fprint(out, Prose(text, width)+"\n"+Text(width, Visible(flags)...))
 }
 
-// Shown lists the flags of a set that are shown.
-func Shown(set *pflag.FlagSet) []*pflag.Flag {
+// Visible returns the flags of set that are not hidden.
+func Visible(set *pflag.FlagSet) []*pflag.Flag {
 	var flags []*pflag.Flag
 	set.VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {

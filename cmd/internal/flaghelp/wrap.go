@@ -9,33 +9,35 @@ import (
 	"golang.org/x/term"
 )
 
-// Usual is how wide help is if it goes to no terminal, and at most.
-const Usual = 100
+// DefaultWidth is the width of help that is not written to a terminal. It is also the maximum
+// width.
+const DefaultWidth = 100
 
-// Width is how wide help may be that is written to a file, which may be a terminal.
+// Width returns the width for help written to out, which may be a terminal.
 func Width(out any) int {
 	file, ok := out.(*os.File)
 	if !ok {
-		return Usual
+		return DefaultWidth
 	}
 	if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
-		return min(width, Usual)
+		return min(width, DefaultWidth)
 	}
-	return Usual
+	return DefaultWidth
 }
 
-// word matches what is not broken: something in quotes, which somebody may copy, or a word.
+// word matches a unit that is not broken across lines: a word, or a quoted string, which a user may
+// copy.
 var word = regexp.MustCompile(`'[^']+'\S*|"[^"]+"\S*|\S+`)
 
-// Wrap breaks a text at spaces, so that no line is wider than width. The first line begins behind so many characters, the others with
-// so many spaces.
+// Wrap wraps text at spaces so that no line exceeds width. The first line starts at column first;
+// the remaining lines are indented by others spaces.
 func Wrap(text string, width, first, others int) string {
 	var b strings.Builder
 	at := first
 	words := word.FindAllString(text, -1)
 	for i := 0; i < len(words); i++ {
 		w := utf8.RuneCountInString(words[i])
-		if parts := strings.Fields(words[i]); len(parts) > 1 && others+w > width && strings.HasPrefix(words[i], "'coflux ") { // it has no room on any line
+		if parts := strings.Fields(words[i]); len(parts) > 1 && others+w > width && strings.HasPrefix(words[i], "'coflux ") { // too long for any line
 			words = append(append(append([]string{}, words[:i]...), parts...), words[i+1:]...)
 			w = utf8.RuneCountInString(words[i])
 		}
@@ -54,13 +56,15 @@ func Wrap(text string, width, first, others int) string {
 	return b.String()
 }
 
-// command matches a line of help that can be typed.
+// command matches a line of help that is an example command.
 var command = regexp.MustCompile(`^\s+(coflux|coflux-node|go|[A-Z_]+=\S+ coflux\S*) `)
 
-// secondColumn matches the beginning of a line of a list: a number, or a name and the spaces before what it means.
+// secondColumn matches the start of a list item: a number, or a term and the spaces before its
+// description.
 var secondColumn = regexp.MustCompile(`^\s+(?:\d+\. |\S+(?: \S+)*?\s{2,})`)
 
-// Prose lays out the text of a help page: paragraphs, and indented lines, which are examples or lists. Those stay lines.
+// Prose lays out the text of a help page. Paragraphs are reflowed; indented lines, which are
+// examples or lists, are not joined.
 func Prose(text string, width int) string {
 	var b strings.Builder
 	var paragraph []string
@@ -76,30 +80,30 @@ func Prose(text string, width int) string {
 			continue
 		}
 		end()
-		b.WriteString(indented(line, width) + "\n")
+		b.WriteString(wrapIndented(line, width) + "\n")
 	}
 	end()
 	return b.String()
 }
 
-// Lines breaks the lines of a text that are too wide.
+// Lines wraps the lines of text that exceed width.
 func Lines(text string, width int) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
-		lines[i] = indented(line, width)
+		lines[i] = wrapIndented(line, width)
 	}
 	return strings.Join(lines, "\n")
 }
 
-// indented breaks a line of an example or of a list, if it is too wide.
-func indented(line string, width int) string {
+// wrapIndented wraps a line of an example or list if it exceeds width.
+func wrapIndented(line string, width int) string {
 	if utf8.RuneCountInString(line) <= width {
 		return line
 	}
 	indent := len(line) - len(strings.TrimLeft(line, " "))
 	if command.MatchString(line) {
 		typed, comment, _ := strings.Cut(line, " # ")
-		if comment != "" { // behind a backslash, a shell would run the rest of it
+		if comment != "" { // if wrapped with a backslash, a shell would run its remainder
 			begin := line[:indent] + "# "
 			comment = begin + strings.ReplaceAll(Wrap(comment, width, len(begin), len(begin)), strings.Repeat(" ", len(begin)), begin) + "\n"
 		}

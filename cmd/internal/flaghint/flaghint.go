@@ -1,4 +1,5 @@
-// Package flaghint says which flag may have been meant by one that does not exist, and what a former one is called now.
+// Package flaghint suggests corrections for unknown flags and handles the deprecated names of
+// renamed flags.
 package flaghint
 
 import (
@@ -11,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
-// Explain adds the flag of a set that is most like an unknown one to the error with which that set refused it.
+// Explain adds the closest flag in set to err, if err reports an unknown flag.
 func Explain(set *pflag.FlagSet, err error) error {
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
@@ -23,7 +24,8 @@ func Explain(set *pflag.FlagSet, err error) error {
 	return err
 }
 
-// Key says which flag of a set may have been meant by a key of a configuration file; "" if none is near.
+// Key returns a "did you mean" hint with the flag in set closest to a configuration file key, or ""
+// if none is close.
 func Key(set *pflag.FlagSet, key string) string {
 	if meant := suggest.Closest(key, names(set)); meant != "" {
 		return fmt.Sprintf(" (did you mean %s?)", meant)
@@ -40,27 +42,28 @@ func names(set *pflag.FlagSet) (all []string) {
 	return all
 }
 
-// Former lets a flag of a set also be given by the name that it had before.
-func Former(set *pflag.FlagSet, name, now string) {
-	f := *set.Lookup(now)
-	f.Name, f.Deprecated, f.Hidden, f.Value = name, now, true, former{f.Value, set, now}
+// Alias registers name as a deprecated alias of the flag current.
+func Alias(set *pflag.FlagSet, name, current string) {
+	f := *set.Lookup(current)
+	f.Name, f.Deprecated, f.Hidden, f.Value = name, current, true, aliasValue{f.Value, set, current}
 	set.AddFlag(&f)
 }
 
-// former sets the flag with the present name, which then counts as given.
-type former struct {
+// aliasValue forwards to the flag's current name, so that the flag counts as set.
+type aliasValue struct {
 	pflag.Value
-	set *pflag.FlagSet
-	now string
+	set     *pflag.FlagSet
+	current string
 }
 
-func (f former) Set(value string) error { return f.set.Set(f.now, value) }
+func (f aliasValue) Set(value string) error { return f.set.Set(f.current, value) }
 
-// Name is what a flag is called now.
+// Name returns the current name of f.
 func Name(f *pflag.Flag) string { return cmp.Or(f.Deprecated, f.Name) }
 
-// Successor says what a flag is called now, "" if its name is the present one.
-func Successor(f *pflag.Flag) string {
+// DeprecationWarning returns a warning with the current name of f, or "" if f is not a deprecated
+// alias.
+func DeprecationWarning(f *pflag.Flag) string {
 	if f.Deprecated == "" {
 		return ""
 	}

@@ -16,7 +16,7 @@ const (
 	Future Direction = 1
 )
 
-// Words for days, and how far they are from today.
+// dayOffsets maps relative day names to their offset from today.
 var dayOffsets = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
 
 var (
@@ -24,14 +24,16 @@ var (
 	shortDatePattern = regexp.MustCompile(`^\d\d-\d\d \d\d:\d\d$`) // as narrow tables have it
 )
 
-// minUnixMillis is the least number that stands for milliseconds since 1970, in the year 1973. A smaller one lacks its unit, and as a time it would select everything.
+// minUnixMillis is the least number that stands for milliseconds since 1970, in the year 1973. A
+// smaller one lacks its unit, and as a time it would select everything.
 const minUnixMillis = 100_000_000_000
 
-// dateLayouts are the forms of a whole date.
+// dateLayouts lists the accepted layouts of a full date.
 var dateLayouts = []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02T15:04:05", time.DateOnly}
 
-// ParseTime reads every time that a command takes: 2d, 18:30, yesterday, yesterday 18:30, 2026-12-24, and a date with a time. It is on the
-// clock of this machine, unless the text names a zone.
+// ParseTime reads every time that a command takes: 2d, 18:30, yesterday, yesterday 18:30,
+// 2026-12-24, and a date with a time. It is on the clock of this machine, unless the text names a
+// zone.
 func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if span, err := ParseDuration(text); err == nil {
@@ -54,14 +56,14 @@ func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 		}
 		return at, nil
 	}
-	day, hour, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in a filter of the page
+	day, hour, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in web UI filters
 	away, named := dayOffsets[strings.ToLower(day)]
 	if !named {
 		hour = text
 	}
 	if at, err := time.Parse("15:04", hour); err == nil && clockPattern.MatchString(hour) || named && hour == "" {
-		moment := func(away int) time.Time {
-			return time.Date(now.Year(), now.Month(), now.Day()+away, at.Hour(), at.Minute(), 0, 0, now.Location())
+		moment := func(offset int) time.Time {
+			return time.Date(now.Year(), now.Month(), now.Day()+offset, at.Hour(), at.Minute(), 0, 0, now.Location())
 		}
 		switch {
 		case named:

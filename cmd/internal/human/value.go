@@ -25,7 +25,7 @@ func ValueJSON(ctx context.Context, c *client.Client, v *client.Value) (string, 
 	return r.Render(data)
 }
 
-// NewRenderer gives the encoded data of a value, and the renderer for it.
+// NewRenderer returns the encoded data of a value, and the renderer for it.
 func NewRenderer(ctx context.Context, c *client.Client, v *client.Value) (r *render.Renderer, data []byte, err error) {
 	load := func(key string) ([]byte, error) {
 		data, err := c.Blob(ctx, key)
@@ -48,14 +48,15 @@ func OneLine(text string) string {
 	return betweenLines.ReplaceAllString(text, " ")
 }
 
-// Line breaks of JSON are always between its parts.
+// In JSON, line breaks occur only between tokens.
 var (
 	afterOpening  = regexp.MustCompile(`([\[{])\n *`)
 	beforeClosing = regexp.MustCompile(`\n *([\]}])`)
 	betweenLines  = regexp.MustCompile(`\n *`)
 )
 
-// ValueText is a value as it stands within a sentence: a text without quotes, anything else as JSON on one line.
+// ValueText is a value as it stands within a sentence: a text without quotes, anything else as JSON
+// on one line.
 func ValueText(ctx context.Context, c *client.Client, v *client.Value) (string, error) {
 	text, err := ValueJSON(ctx, c, v)
 	var plain string

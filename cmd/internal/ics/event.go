@@ -41,7 +41,8 @@ func (e *event) stamp(name ical.ComponentProperty) (stamp, bool) {
 // wallTime converts a stamp to the zone in which the event starts.
 func (e *event) wallTime(s stamp) time.Time {
 	wall := e.zones.wallTime(s, e.start.zone)
-	// Outlook may write the local midnights of an all-day event in UTC. They lie within -13 and +11 hours.
+	// Outlook may write the local midnights of an all-day event in UTC. They lie within -13 and +11
+	// hours.
 	if strings.EqualFold(e.value("X-MICROSOFT-CDO-ALLDAYEVENT"), "TRUE") && strings.HasSuffix(e.value("DTSTART"), "Z") && e.value("RRULE") == "" {
 		return wall.Add(13 * time.Hour).Truncate(oneDay)
 	}
@@ -71,9 +72,9 @@ func values(c *ical.ComponentBase, name ical.ComponentProperty) iter.Seq2[string
 type occurrence struct {
 	*event
 	first time.Time
-	// days is 0 unless it lasts whole days, and negative if it ends before it starts.
+	// days is 0 unless the occurrence lasts whole days, and negative if it ends before it starts.
 	days int
-	// endless is set if it comes from a rule that continues after the range that is read.
+	// endless is set if the occurrence comes from a rule that continues past the requested range.
 	endless bool
 }
 
@@ -123,11 +124,11 @@ func (e *event) span(start stamp, end, zone string) (occurrence, error) {
 // daysBetween avoids time.Duration, which covers only 292 years.
 func daysBetween(from, to time.Time) int { return int((to.Unix() - from.Unix()) / (24 * 60 * 60)) }
 
-// occurrences returns those of an event's dates and rules, without the excluded ones. Of each rule,
-// at most one lies after until.
+// occurrences returns the occurrences from the event's dates and rules, minus the excluded ones.
+// For each rule, at most one lies after until.
 func (e *event) occurrences(until time.Time) ([]occurrence, error) {
 	first, err := e.first()
-	if err != nil || first.days == 0 { // a series of meetings need not be understood
+	if err != nil || first.days == 0 { // timed series need not be expanded
 		return []occurrence{first}, err
 	}
 	var all []occurrence
@@ -202,8 +203,8 @@ func ruleEnd(rule string) (stamp, bool) {
 	return stamp{}, false
 }
 
-// expand returns the days of a recurrence rule. Only the last one may lie after until. An empty rule,
-// which CalendarLabs writes into every event, has none. wallTime converts the rule's own end.
+// expand returns the days of a recurrence rule. Only the last one may lie after until. An empty
+// rule, which CalendarLabs writes into every event, has none. wallTime converts the rule's own end.
 func expand(text string, first, until time.Time, wallTime func(stamp) time.Time) (days []time.Time, err error) {
 	parts := strings.FieldsFunc(strings.ToUpper(text), func(r rune) bool { return r == ';' || r == ' ' })
 	if len(parts) == 0 {

@@ -11,26 +11,27 @@ import (
 // maxDays is the length of the longest event, two years. A longer one is most likely a mistake.
 const maxDays = 731
 
-// Day is one that an event covers. Date is written as 2027-12-24.
+// Day is a day covered by an event. Date has the form 2027-12-24.
 type Day struct {
 	Date, Name string
 	Kind       Kind
 }
 
-// Found is what a file has.
+// Found is the result of reading a file.
 type Found struct {
-	// Days are sorted. If several events cover a day, the first one of the lowest Kind describes it.
+	// Days are sorted. If several events cover a day, the first one of the lowest Kind describes
+	// it.
 	Days []Day
-	// Timed are the names of the events that were left out because they do not last whole days.
+	// Timed lists the names of the events that were skipped because they do not last whole days.
 	Timed []string
-	// Cut says that events continue after the last day that was asked for.
+	// Cut reports whether events continue past the last requested day.
 	Cut bool
-	// Last is the last date of the events that do not repeat beyond that day, or "" if there are none.
-	// After it, the file probably lacks days.
+	// Last is the last date of the events that do not repeat beyond that day, or "" if there are
+	// none. After it, the file probably lacks days.
 	Last string
 }
 
-// Read returns the days from one midnight in UTC to another one, both included.
+// Read returns the days in the inclusive range from from to until, which are both midnights in UTC.
 func Read(text []byte, from, until time.Time) (Found, error) {
 	calendars, err := parse(text)
 	if err != nil {
@@ -74,7 +75,7 @@ func (r *reader) add(o occurrence) error {
 			r.timed[o.event], r.Timed = true, append(r.Timed, o.name)
 		}
 		return nil
-	case !end.After(r.from): // whatever may be wrong with it
+	case !end.After(r.from): // before the range, so not validated
 		return nil
 	case o.days < 0 || o.days > maxDays:
 		return o.errorf("has no valid end within two years of its start, %s", o.first.Format(time.DateOnly))

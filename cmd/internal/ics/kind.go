@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// Kind says for whom a day of a holiday calendar is free. The greater it is, the fewer people.
+// Kind classifies a day of a holiday calendar by who has it off. Greater values mean fewer people.
 type Kind int
 
 // The kinds of days.
 const (
-	General    Kind = iota // nothing says that it is not free for everybody
+	General    Kind = iota // a holiday foreverybody, unless marked otherwise
 	Regional               // a holiday in some regions only
 	Observance             // a day on which people work, such as Valentine's Day
 )

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// series are the events with one UID.
+// series holds the events that share a UID.
 type series struct {
-	// masters has one event, unless a careless program has given several the same UID and SEQUENCE.
+	// masters has one event, unless the exporting program gave several the same UID and SEQUENCE.
 	masters []*event
 	// overrides replace the occurrence that their RECURRENCE-ID names.
 	overrides []*event
 }
 
-// group returns the series of some events, in the order of the file.
+// group groups events into series, in file order.
 func group(events []*event) (all []*series) {
 	byUID := map[string]*series{}
 	for _, e := range events {
@@ -35,8 +35,8 @@ func group(events []*event) (all []*series) {
 	return all
 }
 
-// override is the latest version of a changed occurrence. Its own recurrence rules are ignored: some
-// programs copy them from the series.
+// override is the latest version of a changed occurrence. Its own recurrence rules are ignored:
+// some programs copy them from the series.
 type override struct {
 	occurrence
 	// replaces is the original day. With RANGE=THISANDFUTURE, the later occurrences change as well.
@@ -70,7 +70,7 @@ func (s *series) latestOverrides() (all []override, err error) {
 	return all, nil
 }
 
-// occurrences returns those that take place, at least up to until.
+// occurrences returns the occurrences that take place, at least up to until.
 func (s *series) occurrences(until time.Time) (all []occurrence, err error) {
 	overrides, err := s.latestOverrides()
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *series) occurrences(until time.Time) (all []occurrence, err error) {
 		}
 		excluded, _ := master.excluded(horizon) // occurrences has checked the dates
 		overrides = slices.DeleteFunc(overrides, func(o override) bool {
-			// A newer version of the series may have dropped the occurrence. An override without a rule
-			// of its own is kept unless that is explicit.
+			// A newer version of the series may have dropped the occurrence. An override without a
+			// rule of its own is kept unless that is explicit.
 			inSeries := o.replaces.After(horizon) || slices.ContainsFunc(originals, func(original occurrence) bool { return original.first.Equal(o.replaces) })
 			return o.sequence < master.sequence && !inSeries && (excluded[o.replaces] || o.value("RRULE") != "")
 		})
@@ -109,7 +109,7 @@ func (s *series) occurrences(until time.Time) (all []occurrence, err error) {
 	return slices.DeleteFunc(all, func(o occurrence) bool { return o.cancelled }), nil
 }
 
-// applyOverrides returns what becomes of an occurrence. ok is false if an override stands in for it.
+// applyOverrides returns original as modified by overrides. ok is false if an override replaces it.
 func applyOverrides(original occurrence, overrides []override) (_ occurrence, ok bool) {
 	result := original
 	for _, o := range overrides {

@@ -19,7 +19,7 @@ const (
 	utc        = "UTC"
 )
 
-// stamp is a date or a time as a file writes it.
+// stamp is a date or time as written in a file.
 type stamp struct {
 	wall  time.Time
 	timed bool
@@ -41,10 +41,10 @@ func parseStamp(text, zone string) (s stamp, ok bool) {
 	return stamp{}, false
 }
 
-// zone returns its offset from UTC at an instant.
+// A zone returns its offset from UTC at an instant.
 type zone func(at time.Time) time.Duration
 
-// zones are the time zones that a calendar defines, by their ids.
+// zones holds the time zones that a calendar defines, by ID.
 type zones map[string]zone
 
 func zonesOf(calendar *ical.Calendar, until time.Time) zones {
@@ -80,8 +80,8 @@ func (z zones) find(id string) zone {
 	}
 }
 
-// wallTime returns what the clocks of the zone with an id show at a stamp. Only a conversion between
-// two known zones is exact.
+// wallTime returns the wall-clock time of s in the zone id. Only a conversion between two known
+// zones is exact.
 func (z zones) wallTime(s stamp, id string) time.Time {
 	if s.zone == "" || s.zone == id {
 		return s.wall
@@ -97,8 +97,9 @@ func (z zones) wallTime(s stamp, id string) time.Time {
 	return s.wall
 }
 
-// guessWallTime takes a time in UTC for the start or the last second of a day in an unknown zone.
-// Outlook ends the repeats of all-day events that way. Offsets from -10:00 to +13:45 are assumed.
+// guessWallTime interprets a UTC time as the start or the last second of a day in an unknown zone.
+// Outlook ends the recurrences of all-day events that way. Offsets from -10:00 to +13:45 are
+// assumed.
 func guessWallTime(at time.Time) time.Time {
 	nearestMidnight := func(t time.Time) time.Time { return t.Add(14*time.Hour - time.Second).Truncate(oneDay) }
 	if at.Minute()%15 == 14 {
@@ -113,7 +114,7 @@ type offsetChange struct {
 	offset time.Duration
 }
 
-// changesOf expands the rules of a VTIMEZONE. It leaves out those that it cannot read.
+// changesOf expands the rules of a VTIMEZONE, skipping those that it cannot parse.
 func changesOf(z *ical.VTimezone, until time.Time) (changes []offsetChange) {
 	for _, component := range z.Components {
 		rule := &ical.ComponentBase{Properties: component.UnknownPropertiesIANAProperties()}
@@ -136,7 +137,7 @@ func changesOf(z *ical.VTimezone, until time.Time) (changes []offsetChange) {
 	return changes
 }
 
-// parseOffset reads an offset such as +0100, or returns 0.
+// parseOffset parses an offset such as +0100. It returns 0 if text is invalid.
 func parseOffset(text string) time.Duration {
 	t, _ := time.Parse("-0700", text[:min(len(text), len("-0700"))])
 	_, seconds := t.Zone()

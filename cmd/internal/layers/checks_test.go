@@ -37,7 +37,8 @@ func scratchRepository(t *testing.T) func(script string) string {
 	return sh
 }
 
-// A check is due until it has really passed on committed inputs, and again when one of them changes.
+// A check is due until it has really passed on committed inputs, and again when one of them
+// changes.
 func TestChecksRunWhenInputsChange(t *testing.T) {
 	t.Parallel()
 	sh := scratchRepository(t)
@@ -62,7 +63,8 @@ func TestChecksRunWhenInputsChange(t *testing.T) {
 	}
 }
 
-// CI retries a failed test once and logs it, but never retries a data race, a panic or a build error.
+// CI retries a failed test once and logs it, but never retries a data race, a panic or a build
+// error.
 func TestRetriesHideNoFailure(t *testing.T) {
 	t.Parallel()
 	sh := scratchRepository(t)

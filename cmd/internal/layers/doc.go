@@ -1,3 +1,3 @@
-// Package layers has the tests of the repository's structure: which package may import which, and whether references in comments and documents lead
-// somewhere.
+// Package layers tests the structure of the repository: which packages may import which, and
+// whether references in comments and documents resolve.
 package layers

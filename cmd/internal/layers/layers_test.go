@@ -16,14 +16,14 @@ import (
 
 const module = "github.com/coflux-mesh/coflux"
 
-// may is who may import whom: arrows point down only. A new package is a new row. A row that ends with /... stands for
-// all packages below. The sentence above a row says what the package does.
+// may is who may import whom: arrows point down only. A new package is a new row. A row that ends
+// with /... stands for all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
 	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
-	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
-	// and trust to recognise tokens.
+	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
+	// errors, transport to ask the mesh about a damaged node, and trust to recognise tokens.
 	"cmd/internal/daemon": {"node", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
 	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition"},
@@ -379,8 +379,8 @@ func TestNoInit(t *testing.T) {
 	}
 }
 
-// The engine lies below the HTTP layer, whatever the table allows. Only package node, which assembles
-// both, imports the server, and only the worker imports the client.
+// The engine lies below the HTTP layer, whatever the table allows. Only package node, which
+// assembles both, imports the server, and only the worker imports the client.
 func TestEngineDoesNotImportHTTPLayer(t *testing.T) {
 	t.Parallel()
 	for dir, allowed := range may {

@@ -7,17 +7,19 @@ import (
 	"testing"
 )
 
-// pure are the packages whose results depend on their arguments alone: the clock and chance come in by one
-// door, as arguments.
+// pure are the packages whose results depend on their arguments alone: the clock and chance come in
+// by one door, as arguments.
 var pure = []string{"scheduler", "consensus/state"}
 
 // notPure must not be imported there.
 var notPure = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}
 
-// joined are files there that may start a goroutine, because it has ended when their functions return and changes no result.
+// joined are files there that may start a goroutine, because it has ended when their functions
+// return and changes no result.
 var joined = []string{"consensus/state/snapshot.go"}
 
-// allowedOf are all that may be used of a package there; others of it read the clock or global chance.
+// allowedOf are all that may be used of a package there; others of it read the clock or global
+// chance.
 var allowedOf = map[string][]string{
 	"time":         {"Duration", "Time", "Millisecond", "Second", "Minute", "Hour", "UnixMilli", "Unix", "Parse", "DateOnly", "Weekday", "Saturday", "Sunday"},
 	"math/rand/v2": {"Rand", "New", "NewPCG", "NewChaCha8", "Source"},

@@ -11,7 +11,8 @@ import (
 )
 
 var (
-	// reference names a document of the repository, and perhaps the numbers of sections or items in it.
+	// reference names a document of the repository, and perhaps the numbers of sections or items in
+	// it.
 	reference = regexp.MustCompile(`((?:\.\./|[a-z]+/)*[A-Z]+\.md)(?: (\d+)(?:(?:,| and) (\d+))?)?`)
 	// elsewhere is how documents outside of the repository were once cited.
 	elsewhere = regexp.MustCompile(`\b(rules|semantics|invariants?|adapter-protocol|http-api|cli|style|architecture)(\.md)? \(?[A-Z]?\d`)
@@ -19,7 +20,8 @@ var (
 	test = regexp.MustCompile("`(Test[A-Z][A-Za-z0-9]*)`")
 )
 
-// texts reads the files of the repository in which people explain something, by their paths from its top.
+// texts reads the files of the repository in which people explain something, by their paths from
+// its top.
 func texts(t *testing.T) map[string]string {
 	t.Helper()
 	root, all := filepath.Join("..", "..", ".."), map[string]string{}

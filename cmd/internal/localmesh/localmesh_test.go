@@ -58,7 +58,8 @@ func start(t *testing.T, cfg Config) *Mesh {
 	return m
 }
 
-// TestTakenPort: a port that another program takes at the last moment costs a mesh nothing but time.
+// TestTakenPort: a port that another program takes at the last moment costs a mesh nothing but
+// time.
 func TestTakenPort(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

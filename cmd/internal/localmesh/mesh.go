@@ -19,23 +19,24 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// Config of a mesh.
+// Config configures a mesh.
 type Config struct {
 	Nodes       int
 	Repos, Path []string
-	Required    []string // of Repos: the mesh is not ready when one of these cannot be loaded
+	Required    []string // subset of Repos that must load for the mesh to be ready
 	Python      string
 	Concurrency int // 0 = the node's default
 	Workspace   string
 	Project     string
 	Reload      bool
-	// BasePort, when not 0, gives node i (from 0) the ports BasePort+3i for clients, +1 for gossip, +2 for peers.
+	// BasePort, if nonzero, gives node i (from 0) the ports BasePort+3i for clients, +1 for gossip
+	// and +2 for peers.
 	BasePort int
-	// UsualPorts gives the first node the ports that clients try by default, if they are free.
+	// UsualPorts gives the first node the default ports, if they are free.
 	UsualPorts bool
 	// Drain is how long a stopping node waits for its executions.
 	Drain time.Duration
-	// Progress, if not nil, is called with the reason when a wait takes long.
+	// Progress, if not nil, is called with the reason during a long wait.
 	Progress func(string)
 }
 
@@ -44,20 +45,20 @@ type Mesh struct {
 	Dir   string // holds data and logs
 	Nodes []*Node
 
-	cfg     Config
-	starter *starter
-	http    *http.Client
-	choose  func(Config, int) (ports, error)
-	again   int // how often all processes were started again
-	once    sync.Once
-	stopErr error
+	cfg      Config
+	starter  *starter
+	http     *http.Client
+	choose   func(Config, int) (ports, error)
+	restarts int // times that all processes were restarted
+	once     sync.Once
+	stopErr  error
 }
 
-// maxAgain bounds how often a mesh is started again because another program was faster with one of its ports.
-const maxAgain = 3
+// maxRestarts limits how often a mesh is restarted because another program took one of its ports.
+const maxRestarts = 3
 
-// Start starts the processes: the first creates the mesh, the others join it. Use Ready to wait for them.
-// The processes are this very program, called as "coflux node".
+// Start starts the node processes: the first creates the mesh and the others join it. Use Ready to
+// wait for them. Each process is the current executable, invoked as "coflux node".
 func Start(cfg Config) (*Mesh, error) {
 	if cfg.Nodes < 1 || cfg.Nodes > 9 {
 		return nil, fmt.Errorf("%d nodes are not possible on one machine: give 1 to 9", cfg.Nodes)
@@ -65,7 +66,7 @@ func Start(cfg Config) (*Mesh, error) {
 	return startOn(cfg, choosePorts)
 }
 
-// startOn starts the processes on the ports that are chosen for each.
+// startOn starts the processes on the ports returned by choose.
 func startOn(cfg Config, choose func(Config, int) (ports, error)) (*Mesh, error) {
 	mesh := &Mesh{cfg: cfg, starter: newStarter(), http: &http.Client{Transport: client.Transport()}, choose: choose}
 	var err error
@@ -139,8 +140,8 @@ func (m *Mesh) argv(n *Node, p ports, join string) []string {
 	return argv
 }
 
-// Stop ends all processes and removes the directory unless keep is set. It is idempotent. When the context
-// ends they are killed.
+// Stop stops all processes and removes the directory unless keep is set. It is idempotent. If ctx
+// is done first, the processes are killed.
 func (m *Mesh) Stop(ctx context.Context, keep bool) error {
 	m.once.Do(func() {
 		errs := make([]error, len(m.Nodes))
@@ -161,15 +162,15 @@ func (m *Mesh) Stop(ctx context.Context, keep bool) error {
 	return m.stopErr
 }
 
-// ended returns an error if a process is gone. If the reason is a port that another program took after it was found free, ended starts all processes
-// again.
-func (m *Mesh) ended() error {
+// checkProcesses returns an error if a process has exited. If the cause is a port that another
+// program took after it was found free, checkProcesses restarts all processes instead.
+func (m *Mesh) checkProcesses() error {
 	for _, n := range m.Nodes {
 		select {
 		case <-n.done:
-			if m.again < maxAgain && m.cfg.BasePort == 0 && strings.Contains(n.Tail(1), syscall.EADDRINUSE.Error()) {
-				m.again++
-				return m.startAnew()
+			if m.restarts < maxRestarts && m.cfg.BasePort == 0 && strings.Contains(n.Tail(1), syscall.EADDRINUSE.Error()) {
+				m.restarts++
+				return m.restart()
 			}
 			how := "ended"
 			if n.err != nil {
@@ -182,8 +183,8 @@ func (m *Mesh) ended() error {
 	return nil
 }
 
-// startAnew stops all processes and starts the mesh on other ports. It has not been used yet.
-func (m *Mesh) startAnew() error {
+// restart kills all processes and starts the mesh on other ports. The mesh has not been used yet.
+func (m *Mesh) restart() error {
 	for _, n := range m.Nodes {
 		_ = n.Signal(syscall.SIGKILL)
 		<-n.done
@@ -191,7 +192,7 @@ func (m *Mesh) startAnew() error {
 	for _, n := range m.Nodes {
 		for _, path := range []string{n.LogFile, filepath.Join(m.Dir, n.Name)} {
 			err := os.RemoveAll(path)
-			for tries := 0; tries < 50 && errors.Is(err, syscall.ENOTEMPTY); tries++ { // processes of Python that end with the node may still write there
+			for tries := 0; tries < 50 && errors.Is(err, syscall.ENOTEMPTY); tries++ { // exiting Python processes may still write there
 				time.Sleep(100 * time.Millisecond)
 				err = os.RemoveAll(path)
 			}
@@ -205,14 +206,14 @@ func (m *Mesh) startAnew() error {
 	return m.start()
 }
 
-// Ready waits until every node is ready, all see each other and a leader, and every module is served by
-// every node or has failed to load. It fails when a process ends, when a required module cannot be loaded,
-// or after timeout.
+// Ready waits until every node is ready and sees all others and a leader, and every module is
+// either served by every node or has failed to load. It returns an error if a process exits, a
+// required module cannot be loaded, or the timeout expires.
 func (m *Mesh) Ready(ctx context.Context, timeout time.Duration) error {
 	start := time.Now()
-	told := start
+	lastReport := start
 	for {
-		if err := m.ended(); err != nil {
+		if err := m.checkProcesses(); err != nil {
 			return err
 		}
 		missing, err := m.missing(ctx)
@@ -223,8 +224,8 @@ func (m *Mesh) Ready(ctx context.Context, timeout time.Duration) error {
 			n := m.Nodes[0]
 			return fmt.Errorf("the mesh is not up after %s: %s; the end of the log of %s:\n%s", timeout, missing, n.Name, indent(n.Tail(15)))
 		}
-		if m.cfg.Progress != nil && time.Since(told) > 2*time.Second {
-			told = time.Now()
+		if m.cfg.Progress != nil && time.Since(lastReport) > 2*time.Second {
+			lastReport = time.Now()
 			m.cfg.Progress(fmt.Sprintf("still starting after %.0fs: %s", time.Since(start).Seconds(), missing))
 		}
 		select {
@@ -235,13 +236,13 @@ func (m *Mesh) Ready(ctx context.Context, timeout time.Duration) error {
 	}
 }
 
-// Answering waits until every node answers, whether or not it has anything to say yet.
-func (m *Mesh) Answering(ctx context.Context, timeout time.Duration) error {
+// WaitHealthy waits until every node passes its health check, whether or not it is ready.
+func (m *Mesh) WaitHealthy(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for i := 0; i < len(m.Nodes); i++ {
 		for m.Nodes[i].Client.Healthz(ctx) != nil {
-			if err := m.ended(); err != nil {
+			if err := m.checkProcesses(); err != nil {
 				return err
 			}
 			select {
@@ -254,7 +255,8 @@ func (m *Mesh) Answering(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// missing says what the mesh still lacks, "" if nothing. An error means that it will never be complete.
+// missing returns the reason why the mesh is not ready, or "" if it is. An error means that it will
+// never become ready.
 func (m *Mesh) missing(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -274,7 +276,8 @@ func (m *Mesh) missing(ctx context.Context) (string, error) {
 	return m.unserved(ctx, failed)
 }
 
-// missingOn checks one node's view of the others, and counts the modules that it cannot serve itself.
+// missingOn checks n's view of the other nodes, and counts in failed the modules that n itself
+// cannot serve.
 func (m *Mesh) missingOn(n *Node, view client.Nodes, failed map[string]int) (string, error) {
 	alive := 0
 	for _, other := range view.Nodes {
@@ -295,7 +298,7 @@ func (m *Mesh) missingOn(n *Node, view client.Nodes, failed map[string]int) (str
 		}
 		alive++
 		for _, repo := range m.modules() {
-			// The manifest of the node reaches the others by gossip, a moment after its session.
+			// A node's manifest reaches the others by gossip, shortly after its session.
 			if !slices.ContainsFunc(other.Modules, func(c client.NodeModule) bool {
 				return c.Name == repo && (c.Serving || c.Error != nil || c.Targets == 0)
 			}) {
@@ -312,7 +315,7 @@ func (m *Mesh) missingOn(n *Node, view client.Nodes, failed map[string]int) (str
 	return "", nil
 }
 
-// modules are the names of the repos, without their environments.
+// modules returns the names of the repos, without their @ENV suffixes.
 func (m *Mesh) modules() (names []string) {
 	for _, r := range m.cfg.Repos {
 		name, _, _ := strings.Cut(r, "@")
@@ -321,7 +324,7 @@ func (m *Mesh) modules() (names []string) {
 	return names
 }
 
-// serves tells whether there are targets of a module, or of one that lies in it.
+// serves reports whether targets includes any from the module repo or its submodules.
 func serves(targets map[string][]string, repo string) bool {
 	for module, names := range targets {
 		if len(names) > 0 && (module == repo || strings.HasPrefix(module, repo+".")) {
@@ -331,7 +334,8 @@ func serves(targets map[string][]string, repo string) bool {
 	return false
 }
 
-// unserved looks for a session of each node for each module that has not failed there.
+// unserved describes the first module that lacks a session on a node where it has not failed. It
+// returns "" if there is none.
 func (m *Mesh) unserved(ctx context.Context, failed map[string]int) (string, error) {
 	if len(m.cfg.Repos) == 0 {
 		return "", nil
@@ -373,7 +377,7 @@ func (m *Mesh) WorkspaceID(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("the workspace %s does not exist yet", m.cfg.Workspace)
 }
 
-// Leader returns the node that leads and one that does not (the same, if there is one node).
+// Leader returns the leader and one other node. If there is only one node, it is returned as both.
 func (m *Mesh) Leader(ctx context.Context) (leader, other *Node, err error) {
 	doc, err := m.Nodes[0].Client.Nodes(ctx)
 	if err != nil {

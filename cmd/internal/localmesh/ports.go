@@ -10,15 +10,15 @@ import (
 
 const (
 	loopback = "127.0.0.1"
-	// Ports are taken below the range from which systems give ports to outgoing connections.
+	// Ports are chosen below the ephemeral port range.
 	firstPort, lastPort = 20000, 32000
 )
 
-// ports of one node.
+// ports holds the ports of one node.
 type ports struct{ http, gossip, peer int }
 
-// choosePorts finds three ports for node i. A port is free when it can be bound now; another program may
-// still be faster.
+// choosePorts finds three ports for node i. A port counts as free if it can be bound now; another
+// program may still take it first.
 func choosePorts(cfg Config, i int) (ports, error) {
 	if cfg.BasePort > 0 {
 		p := ports{cfg.BasePort + 3*i, cfg.BasePort + 3*i + 1, cfg.BasePort + 3*i + 2}
@@ -29,9 +29,9 @@ func choosePorts(cfg Config, i int) (ports, error) {
 		}
 		return p, nil
 	}
-	usual := ports{7777, 7946, 7947}
-	if i == 0 && cfg.UsualPorts && free(usual.http) && free(usual.gossip) && free(usual.peer) {
-		return usual, nil
+	defaults := ports{7777, 7946, 7947}
+	if i == 0 && cfg.UsualPorts && free(defaults.http) && free(defaults.gossip) && free(defaults.peer) {
+		return defaults, nil
 	}
 	for range 200 {
 		base := firstPort + rand.IntN(lastPort-firstPort)

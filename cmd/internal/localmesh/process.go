@@ -26,20 +26,20 @@ type Node struct {
 	Client  *client.Client
 
 	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended
-	err  error         // how; read after done
+	done chan struct{} // closed when the process has exited
+	err  error         // exit error; valid once done is closed
 }
 
-// PID of the process.
+// PID returns the process ID.
 func (n *Node) PID() int { return n.cmd.Process.Pid }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err says how the process ended, nil for status 0. It is valid once Done is closed.
+// Err returns the exit error of the process, or nil for status 0. It is valid once Done is closed.
 func (n *Node) Err() error { return n.err }
 
-// Signal sends a signal to the process, unless it has ended.
+// Signal sends a signal to the process, unless it has exited.
 func (n *Node) Signal(s os.Signal) error {
 	select {
 	case <-n.done:
@@ -70,8 +70,8 @@ func (n *Node) Tail(lines int) string {
 	return strings.Join(all[max(len(all)-lines, 0):], "\n")
 }
 
-// starter starts processes from one thread that lives as long as they do: the signal that a child gets
-// at its parent's death is tied to the thread that started it.
+// starter starts processes from a single OS thread that lives as long as they do, because the
+// parent-death signal (Pdeathsig) is tied to the thread that started the child.
 type starter struct {
 	jobs chan func()
 	done sync.WaitGroup
@@ -99,8 +99,8 @@ func (s *starter) stop() {
 	s.done.Wait()
 }
 
-// start runs argv with its output in the log file. The process has its own group, so that Ctrl-C reaches
-// only its parent, and dies with it.
+// start runs argv with its output redirected to the node's log file. The process gets its own
+// process group, so that Ctrl-C reaches only its parent, and it dies with the parent.
 func (s *starter) start(n *Node, argv []string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -126,8 +126,8 @@ func (s *starter) start(n *Node, argv []string) error {
 	return nil
 }
 
-// stop asks the process to end and kills it after grace. It returns an error if it did not end cleanly
-// though it was alive.
+// stop sends SIGTERM to the process and kills it after grace. It returns an error if the process
+// was running and did not exit cleanly.
 func (n *Node) stop(ctx context.Context, grace time.Duration) error {
 	if err := n.Signal(syscall.SIGTERM); errors.Is(err, os.ErrProcessDone) {
 		return nil

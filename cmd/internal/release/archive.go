@@ -17,9 +17,9 @@ import (
 //go:embed system/install.sh
 var installScript []byte
 
-// archive packs the programs with README and licence, and on Linux with the files of the service.
+// archive packs the programs with the README and license and, for Linux, the service files.
 func archive(p platform, programs []string, out string) (string, error) {
-	base := "coflux-" + version.Release + "-" + p.system + "-" + p.processor
+	base := "coflux-" + version.Release + "-" + p.goos + "-" + p.goarch
 	file := filepath.Join(out, base+".tar.gz")
 	f, err := os.Create(file)
 	if err != nil {
@@ -29,7 +29,7 @@ func archive(p platform, programs []string, out string) (string, error) {
 	packed := gzip.NewWriter(f)
 	w := tar.NewWriter(packed)
 	files := append([]string{"README.md", "LICENSE"}, programs...)
-	if p.system == "linux" {
+	if p.goos == "linux" {
 		for _, name := range []string{"coflux-node.service", "node.toml", "Containerfile", "compose.yaml"} {
 			files = append(files, filepath.Join(systemDir, name))
 		}
@@ -43,7 +43,7 @@ func archive(p platform, programs []string, out string) (string, error) {
 		if strings.HasPrefix(filepath.Base(name), "coflux") && filepath.Ext(name) != ".service" {
 			mode = 0o755
 		}
-		if err := w.WriteHeader(&tar.Header{Name: base + "/" + filepath.Base(name), Mode: mode, Size: int64(len(data)), ModTime: made}); err != nil {
+		if err := w.WriteHeader(&tar.Header{Name: base + "/" + filepath.Base(name), Mode: mode, Size: int64(len(data)), ModTime: modTime}); err != nil {
 			return "", err
 		}
 		if _, err := w.Write(data); err != nil {
@@ -58,15 +58,15 @@ func archive(p platform, programs []string, out string) (string, error) {
 	return file, nil
 }
 
-// systemDir has what a node needs to run as a service.
+// systemDir holds the files needed to run a node as a service.
 const systemDir = "cmd/internal/release/system"
 
-// nfpm makes packages of operating systems. It is run as a tool, so that its many modules are none of ours.
+// nfpm builds OS packages. It is run as a tool to keep its many dependencies out of this module.
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0"
 
-// systemPackage makes a .deb or .rpm of the programs in a directory.
+// systemPackage builds a .deb or .rpm from the programs in the directory built.
 func (r release) systemPackage(ctx context.Context, p platform, kind, built string) (string, error) {
-	file := filepath.Join(r.scratch, "coflux-node_"+version.Release+"_"+p.processor+"."+kind)
-	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "PROCESSOR=" + p.processor, "BUILT=" + built},
+	file := filepath.Join(r.scratch, "coflux-node_"+version.Release+"_"+p.goarch+"."+kind)
+	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "PROCESSOR=" + p.goarch, "BUILT=" + built},
 		"run", "-trimpath", nfpm, "package", "--config", filepath.Join(systemDir, "nfpm.yaml"), "--packager", kind, "--target", file)
 }

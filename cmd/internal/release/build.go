@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// platform is a system and a processor that a release is made for, by the names of Go and of Python's wheels.
-type platform struct{ system, processor, tag string }
+// platform is a release target: its GOOS, its GOARCH and its Python wheel platform tag.
+type platform struct{ goos, goarch, tag string }
 
-// Nodes run on Linux; elsewhere there is only the client. The programs link nothing, so that they run with every C library.
-// The oldest macOS is the oldest that Go supports.
+// Nodes run on Linux; other systems get only the client. The programs are statically linked, so
+// they run with any C library. The minimum macOS version is the oldest that Go supports.
 var platforms = []platform{
 	{"linux", "amd64", "manylinux_2_17_x86_64.manylinux2014_x86_64.musllinux_1_1_x86_64"},
 	{"linux", "arm64", "manylinux_2_17_aarch64.manylinux2014_aarch64.musllinux_1_1_aarch64"},
@@ -23,7 +23,7 @@ var platforms = []platform{
 	{"windows", "amd64", "win_amd64"},
 }
 
-func (p platform) String() string { return p.system + "/" + p.processor }
+func (p platform) String() string { return p.goos + "/" + p.goarch }
 
 func platformNames() []string {
 	names := make([]string, len(platforms))
@@ -34,37 +34,38 @@ func platformNames() []string {
 }
 
 func (p platform) programs() []string {
-	if p.system == "linux" {
+	if p.goos == "linux" {
 		return []string{"coflux", "coflux-node"}
 	}
 	return []string{"coflux"}
 }
 
-// has tells whether a kind of package exists for the platform.
-func (p platform) has(kind string) bool {
-	return p.system == "linux" || kind == "wheel" || kind == "archive"
+// supports reports whether the given kind of package exists for p.
+func (p platform) supports(kind string) bool {
+	return p.goos == "linux" || kind == "wheel" || kind == "archive"
 }
 
-// build compiles the programs of a platform into a directory and returns their files.
+// build compiles the programs for p into dir and returns their paths.
 func (r release) build(ctx context.Context, p platform, dir string) ([]string, error) {
 	args := []string{"build", "-trimpath", "-ldflags", "-s -w", "-o", dir + string(filepath.Separator)}
 	var files []string
 	for _, name := range p.programs() {
 		args = append(args, "./cmd/"+name)
-		if p.system == "windows" {
+		if p.goos == "windows" {
 			name += ".exe"
 		}
 		files = append(files, filepath.Join(dir, name))
 	}
-	return files, r.runGo(ctx, []string{"GOOS=" + p.system, "GOARCH=" + p.processor}, args...)
+	return files, r.runGo(ctx, []string{"GOOS=" + p.goos, "GOARCH=" + p.goarch}, args...)
 }
 
-// runGo runs Go, which says on its own what it downloads and what is wrong.
+// runGo runs the go command, which reports its own downloads and errors on stderr.
 func (r release) runGo(ctx context.Context, env []string, args ...string) error {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Env = slices.Concat(os.Environ(), env, []string{"CGO_ENABLED=0", "GOTMPDIR=" + r.scratch})
-	cmd.Stderr = r.talk
-	// An interrupted Go waits for its compilers, so that none writes into the scratch directory while that is removed.
+	cmd.Stderr = r.stderr
+	// On interrupt, go waits for its compilers, so that none writes to the scratch directory while
+	// it is being removed.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second
 	if err := cmd.Run(); err != nil {

@@ -1,5 +1,5 @@
-// Command release makes what people install: Python wheels, archives, packages for Debian and Red Hat, an install script and
-// checksums. pip and uv call it through python/backend.py.
+// Command release builds the release artifacts: Python wheels, archives, Debian and Red Hat
+// packages, an install script and checksums. pip and uv call it through python/backend.py.
 package main
 
 import (
@@ -39,7 +39,7 @@ func main() {
 	}
 }
 
-// options say what to make.
+// options specifies what to build.
 type options struct {
 	out       string
 	platforms []platform
@@ -47,10 +47,10 @@ type options struct {
 	notes     string
 }
 
-func parse(args []string, talk io.Writer) (options, error) {
+func parse(args []string, stderr io.Writer) (options, error) {
 	var o options
 	flags := pflag.NewFlagSet("release", pflag.ContinueOnError)
-	flags.Usage = func() { fmt.Fprint(talk, usage, flags.FlagUsages()) }
+	flags.Usage = func() { fmt.Fprint(stderr, usage, flags.FlagUsages()) }
 	flags.StringVar(&o.out, "out", "dist", "write into this `DIRECTORY`")
 	all := flags.Bool("all", false, "build for "+strings.Join(platformNames(), ", "))
 	names := flags.StringSlice("platform", []string{runtime.GOOS + "/" + runtime.GOARCH}, "build for this `SYSTEM/PROCESSOR` (repeatable, or with commas)")
@@ -79,7 +79,7 @@ func parse(args []string, talk io.Writer) (options, error) {
 		if i < 0 {
 			return o, fmt.Errorf("there is no release for %q, only for %s", name, strings.Join(platformNames(), ", "))
 		}
-		if slices.ContainsFunc(o.kinds, platforms[i].has) {
+		if slices.ContainsFunc(o.kinds, platforms[i].supports) {
 			o.platforms = append(o.platforms, platforms[i])
 		}
 	}
@@ -89,8 +89,8 @@ func parse(args []string, talk io.Writer) (options, error) {
 	return o, nil
 }
 
-func run(ctx context.Context, args []string, stdout, talk io.Writer) error {
-	o, err := parse(args, talk)
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	o, err := parse(args, stderr)
 	if errors.Is(err, pflag.ErrHelp) {
 		return nil
 	}
@@ -111,7 +111,7 @@ func run(ctx context.Context, args []string, stdout, talk io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(scratch)
-	r := release{options: o, scratch: scratch, stdout: stdout, talk: talk}
+	r := release{options: o, scratch: scratch, stdout: stdout, stderr: stderr}
 	for _, p := range o.platforms {
 		if err = r.make(ctx, p); err != nil {
 			err = fmt.Errorf("%s: %w", p, err)
@@ -127,23 +127,23 @@ func run(ctx context.Context, args []string, stdout, talk io.Writer) error {
 // release is one run of the command.
 type release struct {
 	options
-	scratch      string // all that is unfinished lies here, also Go's own temporary files
-	stdout, talk io.Writer
+	scratch        string // holds unfinished files, including Go's temporary files
+	stdout, stderr io.Writer
 }
 
-// make makes all kinds of files of one platform.
+// make builds all requested kinds of artifacts for p.
 func (r release) make(ctx context.Context, p platform) error {
-	fmt.Fprintf(r.talk, "Compiling %s for %s. The first time, this takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
-	built := filepath.Join(r.scratch, p.system+"-"+p.processor)
+	fmt.Fprintf(r.stderr, "Compiling %s for %s. The first time, this takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
+	built := filepath.Join(r.scratch, p.goos+"-"+p.goarch)
 	programs, err := r.build(ctx, p, built)
 	if err != nil {
 		return err
 	}
 	for _, kind := range r.kinds {
-		if !p.has(kind) || ctx.Err() != nil {
+		if !p.supports(kind) || ctx.Err() != nil {
 			continue
 		}
-		fmt.Fprintf(r.talk, "Packing the %s.\n", kind)
+		fmt.Fprintf(r.stderr, "Packing the %s.\n", kind)
 		var file string
 		switch kind {
 		case "wheel":
@@ -165,7 +165,7 @@ func (r release) make(ctx context.Context, p platform) error {
 	return nil
 }
 
-// deliver copies a finished file into the directory of the release, and names it.
+// deliver copies a finished file to the output directory and prints its name.
 func (r release) deliver(file string) error {
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -173,14 +173,14 @@ func (r release) deliver(file string) error {
 	}
 	target := filepath.Join(r.out, filepath.Base(file))
 	if err := os.WriteFile(target, data, 0o644); err != nil {
-		_ = os.Remove(target) // half a file must not get a checksum
+		_ = os.Remove(target) // a partial file must not get a checksum
 		return err
 	}
 	fmt.Fprintf(r.stdout, "%s  %.1f MB\n", target, float64(len(data))/1e6)
 	return nil
 }
 
-// writeChecksums lists what the directory holds, as sha256sum does.
+// writeChecksums writes SHA256SUMS for the files in dir, in the format of sha256sum.
 func writeChecksums(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
 
-// project is what pyproject.toml says about the package.
+// project is the package metadata in pyproject.toml.
 type project struct {
 	Name, Version, Description, Readme, License string
 	Python                                      string              `toml:"requires-python"`
@@ -31,10 +31,11 @@ func readProject() (project, error) {
 	return file.Project, nil
 }
 
-// relativeLink is a link or a picture in Markdown that leads to a file of the repository.
+// relativeLink matches a Markdown link or image that points to a file in the repository.
 var relativeLink = regexp.MustCompile(`(!?)(\[[^\]]*\])\(([^):#][^):]*)\)`)
 
-// withFullLinks makes a text fit for pages outside the repository: its links lead to the files of this release.
+// withFullLinks rewrites the relative links in text to point to the files of this release, so that
+// they work outside the repository.
 func (p project) withFullLinks(text string) string {
 	return relativeLink.ReplaceAllStringFunc(text, func(link string) string {
 		m, view := relativeLink.FindStringSubmatch(link), "blob"
@@ -65,7 +66,8 @@ func printNotes(stdout io.Writer, tag string) error {
 	return err
 }
 
-// section is what a changelog says below the heading of a release, which may go on with " - " and a date.
+// section returns the changelog text under the heading of a release. The heading may end with " - "
+// and a date.
 func section(changelog, release string) string {
 	for part := range strings.SplitSeq(changelog, "\n## ") {
 		heading, text, _ := strings.Cut(part, "\n")

@@ -23,7 +23,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
 
-// These tests compile nothing: a script stands in for Go. .ci/install and .ci/packages use the real one.
+// These tests compile nothing: a script stands in for Go. .ci/install and .ci/packages use the real
+// one.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../../.."); err != nil {
 		panic(err)

@@ -17,10 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// made is the time of every file in a wheel, so that equal contents give equal wheels.
-var made = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+// modTime is the modification time of every file in a wheel, so that wheels are reproducible.
+var modTime = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// pythonVersion is a release as Python writes it (PEP 440): 0.1.0-dev is 0.1.0.dev0.
+// pythonVersion converts a release to a PEP 440 version: 0.1.0-dev becomes 0.1.0.dev0.
 func pythonVersion(release string) string {
 	number, suffix, dev := strings.Cut(release, "-")
 	if !dev {
@@ -29,7 +29,8 @@ func pythonVersion(release string) string {
 	return number + "." + suffix + "0"
 }
 
-// wheel makes the Python package coflux-node: the programs, and the package coflux that workflows import. Its format is
+// wheel builds the Python distribution coflux-node, which contains the programs and the coflux
+// package that workflows import. For the format, see
 // https://packaging.python.org/en/latest/specifications/binary-distribution-format/.
 func wheel(p platform, programs []string, out string) (string, error) {
 	base := "coflux_node-" + pythonVersion(version.Release)
@@ -63,7 +64,7 @@ func wheel(p platform, programs []string, out string) (string, error) {
 			return "", err
 		}
 	}
-	if err := w.describe(base+".dist-info", p.tag); err != nil {
+	if err := w.writeDistInfo(base+".dist-info", p.tag); err != nil {
 		return "", err
 	}
 	if err := w.zip.Close(); err != nil {
@@ -72,14 +73,14 @@ func wheel(p platform, programs []string, out string) (string, error) {
 	return file, f.Close()
 }
 
-// wheelWriter writes the files of a wheel and remembers their digests.
+// wheelWriter writes the files of a wheel and records their digests.
 type wheelWriter struct {
 	zip    *zip.Writer
 	record strings.Builder
 }
 
 func (w *wheelWriter) add(name string, data []byte, mode fs.FileMode) error {
-	header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: made}
+	header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: modTime}
 	header.SetMode(mode)
 	entry, err := w.zip.CreateHeader(header)
 	if err != nil {
@@ -91,8 +92,8 @@ func (w *wheelWriter) add(name string, data []byte, mode fs.FileMode) error {
 	return err
 }
 
-// describe writes what installers read.
-func (w *wheelWriter) describe(info, tags string) error {
+// writeDistInfo writes the .dist-info files that installers read.
+func (w *wheelWriter) writeDistInfo(info, tags string) error {
 	project, err := readProject()
 	if err != nil {
 		return err
@@ -126,7 +127,7 @@ func (w *wheelWriter) describe(info, tags string) error {
 		}
 	}
 	w.record.WriteString(info + "/RECORD,,\n")
-	entry, err := w.zip.CreateHeader(&zip.FileHeader{Name: info + "/RECORD", Method: zip.Deflate, Modified: made})
+	entry, err := w.zip.CreateHeader(&zip.FileHeader{Name: info + "/RECORD", Method: zip.Deflate, Modified: modTime})
 	if err != nil {
 		return err
 	}

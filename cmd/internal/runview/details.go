@@ -16,7 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// UsageText says what some attempts have used, if that is much: the highest memory of one, and the processor time of all.
+// UsageText says what some attempts have used, if that is much: the highest memory of one, and the
+// CPU time of all.
 func UsageText(attempts ...*client.Execution) string {
 	var highest client.Usage
 	cpu := 0.0
@@ -50,7 +51,7 @@ func OutOfContact(since int64) string {
 	return "out of contact since " + time.UnixMilli(since).Format("15:04:05")
 }
 
-// latestRepair says what a person has last done to a step, "" for nothing.
+// latestRepair describes the most recent manual repair of a step, or returns "" if there is none.
 func latestRepair(s *client.Step) string {
 	for attempt, _ := s.Latest(); attempt > 1; attempt-- {
 		if e := s.Executions[strconv.Itoa(attempt)]; e != nil && e.Repair != nil {
@@ -80,14 +81,15 @@ func RepairText(e *client.Execution) string {
 const (
 	// maxDetails is how many streams, and how many checkpoints, are shown below a step.
 	maxDetails = 5
-	// maxCheckpoint is how much is shown of the value of a checkpoint, characters.
+	// maxCheckpoint is the maximum number of characters shown of a checkpoint's value.
 	maxCheckpoint = 60
 )
 
 // errInBlob says that a part of a value is a blob.
 var errInBlob = errors.New("it is in a blob")
 
-// details shows the warnings of a step, the streams that it writes, and the checkpoints that it keeps.
+// details shows the warnings of a step, the streams that it writes, and the checkpoints that it
+// keeps.
 func (t *tree) details(s *client.Step, depth int) {
 	indent := term.Plain(strings.Repeat("  ", depth))
 	for _, warning := range Warnings(s) {
@@ -135,7 +137,7 @@ func streamState(state string) string {
 	return "ended (" + state + ")"
 }
 
-// checkpointText is the beginning of a value, without asking a node for the rest.
+// checkpointText returns a preview of v without fetching blobs from a node.
 func checkpointText(v client.Value) string {
 	if v.Type == "blob" {
 		return human.FormatSize(float64(v.Size))

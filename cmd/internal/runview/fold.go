@@ -20,13 +20,14 @@ import (
 // foldThreshold is how many equal steps under one parent become one line. The page does the same.
 const foldThreshold = 4
 
-// children draws what an execution called. Calls of one target are one line if they are many.
+// children draws the steps that an execution called. Many calls of the same target are folded into
+// one line.
 func (t *tree) children(e *client.Execution, depth int) {
-	equal, known := map[string][]*client.Step{}, map[string]bool{}
+	byTarget, known := map[string][]*client.Step{}, map[string]bool{}
 	for _, c := range e.Children {
 		if s := t.doc.Steps[c.StepID]; s != nil && !known[c.StepID] && !t.seen[c.StepID] {
 			known[c.StepID] = true
-			equal[s.Module+"/"+s.Target] = append(equal[s.Module+"/"+s.Target], s)
+			byTarget[s.Module+"/"+s.Target] = append(byTarget[s.Module+"/"+s.Target], s)
 		}
 	}
 	for _, c := range e.Children {
@@ -35,11 +36,11 @@ func (t *tree) children(e *client.Execution, depth int) {
 			continue
 		}
 		name := s.Module + "/" + s.Target
-		if len(equal[name]) < foldThreshold {
+		if len(byTarget[name]) < foldThreshold {
 			t.step(c.StepID, depth)
 			continue
 		}
-		t.fold(name, equal[name], depth)
+		t.fold(name, byTarget[name], depth)
 		for _, c := range e.Children {
 			if s := t.doc.Steps[c.StepID]; s != nil && s.Module+"/"+s.Target == name {
 				t.hide(c.StepID)
@@ -48,7 +49,7 @@ func (t *tree) children(e *client.Execution, depth int) {
 	}
 }
 
-// hide marks a step and what is below it as drawn.
+// hide marks a step and its descendants as drawn.
 func (t *tree) hide(id string) {
 	s := t.doc.Steps[id]
 	if s == nil || t.seen[id] {
@@ -62,7 +63,7 @@ func (t *tree) hide(id string) {
 	}
 }
 
-// fold draws equal steps as one line, with their most frequent failure.
+// fold draws steps with the same target as one line, with their most frequent failure.
 func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	f := t.summarize(steps)
 	l := term.Line{term.Plain(strings.Repeat("  ", depth)), bullets[f.state()], term.Bold(name), term.Plain(callCount(steps))}
@@ -109,7 +110,8 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	}
 }
 
-// failedItems says how many calls have failed within batches, which are done all the same.
+// failedItems returns a note with the number of calls that failed within batches. Such batches
+// still count as done.
 func failedItems(attempts ...*client.Execution) term.Line {
 	n := 0
 	for _, e := range attempts {
@@ -123,10 +125,12 @@ func failedItems(attempts ...*client.Execution) term.Line {
 	return term.Line{term.Red("  " + human.Count(n, "item") + " failed within batches, see the log")}
 }
 
-// namedCalls is how many failed calls a line names, and argumentWidth how many characters of an argument it shows.
+// namedCalls is the maximum number of failed calls listed on a line, and argumentWidth is the
+// maximum number of characters shown per argument.
 const namedCalls, argumentWidth = 5, 40
 
-// CallText is the call of a step as its caller might write it, without arguments that were not given.
+// CallText is the call of a step as its caller might write it, without arguments that were not
+// given.
 func CallText(s *client.Step) string {
 	var texts []string
 	for _, v := range s.Arguments {
@@ -134,7 +138,7 @@ func CallText(s *client.Step) string {
 		if v.Type != "blob" {
 			r := &render.Renderer{References: v.References, Brief: true}
 			if rendered, err := r.Render(v.Data); err == nil {
-				text = preview.Middle(human.OneLine(rendered), argumentWidth)
+				text = preview.TruncateMiddle(human.OneLine(rendered), argumentWidth)
 			}
 		}
 		texts = append(texts, text)
@@ -149,7 +153,7 @@ func CallText(s *client.Step) string {
 func callCount(steps []*client.Step) string {
 	calls := 0
 	for _, s := range steps {
-		if s.Item == nil { // otherwise its batch counts it
+		if s.Item == nil { // an item is counted by its batch
 			calls += max(s.Items, 1)
 		}
 	}
@@ -160,11 +164,11 @@ func callCount(steps []*client.Step) string {
 	return fmt.Sprintf(" × %d in %d steps", calls, len(steps))
 }
 
-// folded is what one line says of equal steps.
+// folded summarizes the steps that are folded into one line.
 type folded struct {
 	states   map[string]int
 	retried  int
-	from, to time.Time                   // of the first and the last one; zero if none has begun
+	from, to time.Time                   // first start and last end; zero if no step has started
 	failures map[string][]*client.Result // by what they say
 	attempts []*client.Execution         // the latest of each
 }
@@ -197,7 +201,8 @@ func (t *tree) summarize(steps []*client.Step) folded {
 	return f
 }
 
-// state is that of the steps together: they go on while one of them does.
+// state returns the combined state of the steps, which are in progress as long as any one of them
+// is.
 func (f folded) state() string {
 	for _, state := range []string{"running", "queued", "followed", "failed"} {
 		if f.states[state] > 0 {
@@ -207,7 +212,7 @@ func (f folded) state() string {
 	return "done"
 }
 
-// text counts the steps by state, unless all are done.
+// text formats the number of steps in each state, unless all are done.
 func (f folded) text(all int) string {
 	var parts []string
 	for _, c := range []struct{ state, word string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"followed", "suspended"}, {"failed", "failed"}} {
@@ -221,7 +226,7 @@ func (f folded) text(all int) string {
 	return strings.Join(parts, ", ")
 }
 
-// source shows the line of code that raised an error, if it is known.
+// source draws the line of code that raised an error, if it is known.
 func (t *tree) source(r *client.Result, depth int) {
 	if r.Error == nil {
 		return
@@ -241,7 +246,8 @@ func (t *tree) source(r *client.Result, depth int) {
 	t.lines = append(t.lines, l)
 }
 
-// raised tells whether a step failed by itself, and not because a step that it had called failed.
+// raised reports whether an execution raised its own error, rather than failing because a step that
+// it called failed.
 func (t *tree) raised(e *client.Execution) bool {
 	if State(e) != "failed" || e.Result.Error == nil {
 		return false
@@ -256,7 +262,8 @@ func (t *tree) raised(e *client.Execution) bool {
 	})
 }
 
-// RetriesNote says after how many failed attempts an attempt came, and what the last one failed with; "" for none.
+// RetriesNote says after how many failed attempts an attempt came, and what the last one failed
+// with; "" for none.
 func RetriesNote(s *client.Step, attempt int) string {
 	before := s.Failed(attempt)
 	if e := s.Executions[strconv.Itoa(attempt)]; before == nil || e != nil && e.Repair != nil {

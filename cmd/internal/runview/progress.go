@@ -19,7 +19,7 @@ const (
 	definitionsInterval = time.Second
 )
 
-// bar is how far something has come.
+// bar is a progress bar.
 type bar struct {
 	key           string
 	value, lo, hi float64
@@ -30,10 +30,11 @@ type Progress struct {
 	mu      sync.Mutex // guards the rest
 	latest  map[string]map[string]client.MetricPoint
 	defined map[string]map[string]client.MetricDefinition
-	unknown bool // a point came whose metric is not defined here
+	unknown bool // a point arrived for a metric that is not in defined
 }
 
-// FollowProgress follows until ctx ends; join returns when it has ended. Without a connection there are no bars, nothing worse.
+// FollowProgress follows until ctx ends; join returns when it has ended. Without a connection there
+// are no bars, nothing worse.
 func FollowProgress(ctx context.Context, c *client.Client, workspace, run string) (b *Progress, join func()) {
 	b = &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
 	var wg sync.WaitGroup
@@ -62,22 +63,22 @@ func FollowProgress(ctx context.Context, c *client.Client, workspace, run string
 func (b *Progress) needsDefinitions() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	asks := b.unknown
+	unknown := b.unknown
 	b.unknown = false
-	return asks
+	return unknown
 }
 
 func (b *Progress) add(points []client.MetricPoint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, p := range points {
-		of := b.latest[p.ExecutionID]
-		if of == nil {
-			of = map[string]client.MetricPoint{}
-			b.latest[p.ExecutionID] = of
+		byKey := b.latest[p.ExecutionID]
+		if byKey == nil {
+			byKey = map[string]client.MetricPoint{}
+			b.latest[p.ExecutionID] = byKey
 		}
-		if old, ok := of[p.Key]; !ok || p.At >= old.At {
-			of[p.Key] = p
+		if old, ok := byKey[p.Key]; !ok || p.At >= old.At {
+			byKey[p.Key] = p
 		}
 		if _, ok := b.defined[p.ExecutionID][p.Key]; !ok {
 			b.unknown = true
@@ -119,7 +120,7 @@ func (b *Progress) bars(execution string) (out []bar) {
 	return out
 }
 
-// text is "key ████░░░░ 4/8"; the key is left out where it is the usual one.
+// text formats the bar as "key ████░░░░ 4/8". The default key, "progress", is omitted.
 func (b bar) text() string {
 	done := int(max(0, min(1, (b.value-b.lo)/(b.hi-b.lo))) * barWidth)
 	name := ""

@@ -15,12 +15,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// Tree draws a run: a line per step, children below their parent, and many equal ones as one line. Below the step that raised an error is the
-// line of code that did. progress may be nil.
+// Tree draws a run: a line per step, children below their parent, and many equal ones as one line.
+// Below the step that raised an error is the line of code that did. progress may be nil.
 func Tree(runID string, doc *client.Run, now time.Time, progress *Progress) []term.Line {
 	t := &tree{runID: runID, doc: doc, now: now, progress: progress, seen: map[string]bool{}}
 	t.step(runID+":1", 0)
-	// Steps that no latest attempt points to (children of an earlier attempt) come behind.
+	// Steps not reachable from a latest attempt (children of earlier attempts) come last.
 	for _, id := range SortedSteps(doc) {
 		t.step(id, 1)
 	}
@@ -72,7 +72,7 @@ func (t *tree) step(id string, depth int) {
 	}
 }
 
-// assetLine names an asset that an execution has made.
+// assetLine renders an asset created by an execution.
 func assetLine(id string, a client.AssetSummary, depth int) term.Line {
 	title := "(untitled)"
 	if a.Name != nil && *a.Name != "" {
@@ -82,7 +82,7 @@ func assetLine(id string, a client.AssetSummary, depth int) term.Line {
 		term.Plain(fmt.Sprintf("%s (%s, %s)", title, human.Count(a.TotalCount, "file"), human.FormatSize(float64(a.TotalSize))))}
 }
 
-// bullets are those of the states.
+// bullets maps each state to its bullet.
 var bullets = map[string]term.Span{
 	"queued": term.Dim("○ "), "followed": term.Dim("○ "), "running": term.Cyan("◐ "), "done": term.Green("● "), "failed": term.Red("✗ "),
 }
@@ -128,7 +128,8 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	return l
 }
 
-// facts are where a step ran, how long, and what became of it. suspended: it follows an attempt that was.
+// details renders where an execution ran, how long it took and its status. suspended is set if the
+// previous attempt was suspended.
 func (t *tree) facts(e *client.Execution, suspended bool) term.Line {
 	var l term.Line
 	if e != nil && e.Node != nil {
@@ -187,7 +188,8 @@ func Annotation(e *client.Execution, now time.Time) string {
 	return ResultNote(e.Result)
 }
 
-// Stuck says whether an execution, or the one that it waits for, has been queued for a while and no node can take it.
+// Stuck reports whether an execution, or the one that it waits for, has been queued for a while and
+// no node can take it.
 func Stuck(e *client.Execution, now time.Time) bool {
 	if e == nil || e.Reason == "" {
 		return false
@@ -229,7 +231,8 @@ func ResultNote(r *client.Result) string {
 	return r.Type
 }
 
-// StuckAfter is how long a step is queued before it is said that no node can take it: one may be just starting.
+// StuckAfter is how long a step is queued before it is said that no node can take it: one may be
+// just starting.
 const StuckAfter = 3 * time.Second
 
 // Failure is the outcome of a step that has failed for good, nil for any other step.

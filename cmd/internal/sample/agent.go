@@ -12,17 +12,17 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// agent runs executions on one of the nodes.
+// agent simulates the agent of one node.
 type agent struct {
 	session, node string
 	running       int
 	serves        map[state.Class]bool
 	silent        bool
-	since         int64 // when it fell silent
+	since         int64 // when it stopped responding
 }
 
-// known is what the leader knows of the agents that it hears.
-func (m *mesh) known() scheduler.Soft {
+// softState returns the leader's soft state for the agents that are responding.
+func (m *mesh) softState() scheduler.Soft {
 	m.soft.Sessions = map[string]scheduler.SoftSession{}
 	for id, a := range m.agents {
 		if !a.silent {
@@ -38,60 +38,60 @@ func (m *mesh) known() scheduler.Soft {
 	return m.soft
 }
 
-// play is an execution that runs, and which of its calls it waits for.
-type play struct {
+// execution is a simulated running execution and the calls that it is waiting for.
+type execution struct {
 	id       state.ExecutionID
-	on       *agent
+	agent    *agent
 	flow     *flow
 	call     *call // nil for a workflow
 	stage    int
 	requests int64
-	open     int
+	pending  int
 	failed   *state.Error
 	blocked  bool
 }
 
-// tell has agents do what an event of the scheduler says.
-func (m *mesh) tell(e scheduler.Event) {
+// handleEvent applies a scheduler event to the simulated agents.
+func (m *mesh) handleEvent(e scheduler.Event) {
 	switch e.Kind {
 	case scheduler.EventAssigned:
-		p := m.cast(e.Execution, m.agents[e.Session])
-		m.playing[e.Execution.String()] = p
-		p.on.running++
+		p := m.newExecution(e.Execution, m.agents[e.Session])
+		m.executions[e.Execution.String()] = p
+		p.agent.running++
 		m.at(m.now, func() error { return m.begin(p) })
 	case scheduler.EventAbort:
-		m.over(e.Execution)
+		m.removeExecution(e.Execution)
 	case scheduler.EventFinished:
-		m.over(e.Execution)
+		m.removeExecution(e.Execution)
 		step := m.store.View().Step(e.Execution.StepID())
 		if step == nil || step.Parent == "" {
 			return
 		}
 		first := state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1}
-		if p, result := m.playing[step.Parent], scheduler.Outcome(m.store.View(), first); p != nil && result != nil {
-			if p.open--; result.Error != nil {
+		if p, result := m.executions[step.Parent], scheduler.Outcome(m.store.View(), first); p != nil && result != nil {
+			if p.pending--; result.Error != nil {
 				p.failed = result.Error
 			}
-			if p.open == 0 {
-				m.at(m.now, func() error { return m.goOn(p) })
+			if p.pending == 0 {
+				m.at(m.now, func() error { return m.advance(p) })
 			}
 		}
 	}
 }
 
-// over notes that nothing of an execution runs any more.
-func (m *mesh) over(id state.ExecutionID) {
-	if p := m.playing[id.String()]; p != nil {
-		delete(m.playing, id.String())
+// removeExecution records that an execution is no longer running.
+func (m *mesh) removeExecution(id state.ExecutionID) {
+	if p := m.executions[id.String()]; p != nil {
+		delete(m.executions, id.String())
 		if !p.blocked {
-			p.on.running--
+			p.agent.running--
 		}
 	}
 }
 
-func (m *mesh) cast(id state.ExecutionID, on *agent) *play {
+func (m *mesh) newExecution(id state.ExecutionID, on *agent) *execution {
 	step := m.store.View().Step(id.StepID())
-	p := &play{id: id, on: on}
+	p := &execution{id: id, agent: on}
 	for i := range flows {
 		if f := &flows[i]; f.module == step.Module {
 			if f.name == step.Target {
@@ -107,27 +107,27 @@ func (m *mesh) cast(id state.ExecutionID, on *agent) *play {
 	return p
 }
 
-// begin runs a task to its end, or a workflow to its first call.
-func (m *mesh) begin(p *play) error {
+// begin runs a task to completion, or a workflow up to its first call.
+func (m *mesh) begin(p *execution) error {
 	if p.call == nil {
 		return m.workflow(p)
 	}
-	lasts := m.about(p.call.lasts)
-	if err := m.extend(p); err != nil {
+	duration := m.jitter(p.call.duration)
+	if err := m.extendLease(p); err != nil {
 		return err
 	}
 	var fails *state.Error
 	number := m.store.View().Step(p.id.StepID()).Number
-	if m.random.Float64() < p.call.fails || p.call.items == 5000 && p.call.error != "" && slices.Contains([]int{9, 871, 1400, 1401, 3302, 4990}, number) {
-		fails = raised(p.flow, p.call.task, p.call.error)
+	if m.random.Float64() < p.call.failureRate || p.call.items == 5000 && p.call.error != "" && slices.Contains([]int{9, 871, 1400, 1401, 3302, 4990}, number) {
+		fails = pythonError(p.flow, p.call.task, p.call.error)
 	}
 	if p.call.metric != "" {
-		m.record(p, lasts)
+		m.recordMetric(p, duration)
 	}
 	if p.call.items < 100 {
 		m.print(p, m.now, 1, fmt.Sprintf("%s: begun", p.call.task))
 	}
-	m.work(p, lasts, func() error {
+	m.work(p, duration, func() error {
 		if fails != nil {
 			m.print(p, m.now, 5, fails.Message)
 		}
@@ -136,75 +136,76 @@ func (m *mesh) begin(p *play) error {
 	return nil
 }
 
-// extend gives an execution the long lease that it asks for.
-func (m *mesh) extend(p *play) error {
+// extendLease requests the long lease of an execution, if its step has one.
+func (m *mesh) extendLease(p *execution) error {
 	if m.store.View().Step(p.id.StepID()).Lease == 0 {
 		return nil
 	}
-	_, err := m.decide(&scheduler.ExtendLease{Session: p.on.session, Execution: p.id.String()})
+	_, err := m.decide(&scheduler.ExtendLease{Session: p.agent.session, Execution: p.id.String()})
 	return err
 }
 
-// work has something done after a time, unless the execution was ended meanwhile. What the node does at the end of the sample is finished by then.
-func (m *mesh) work(p *play, lasts int64, do func() error) {
-	when := m.now + lasts
-	if !p.on.silent {
+// work schedules do after duration, unless the execution has ended by then. On a responding node,
+// work always finishes by the end of the sample.
+func (m *mesh) work(p *execution, duration int64, do func() error) {
+	when := m.now + duration
+	if !p.agent.silent {
 		when = min(when, m.end)
 	}
 	m.at(when, func() error {
-		if m.playing[p.id.String()] != p || p.on.silent {
+		if m.executions[p.id.String()] != p || p.agent.silent {
 			return nil
 		}
 		return do()
 	})
 }
 
-// workflow asks the question of a flow, or goes on to its calls.
-func (m *mesh) workflow(p *play) error {
+// workflow asks the flow's question, if any, or proceeds to its calls.
+func (m *mesh) workflow(p *execution) error {
 	f := p.flow
-	if err := m.extend(p); err != nil {
+	if err := m.extendLease(p); err != nil {
 		return err
 	}
-	if f.asks != "" && p.id.Attempt == 1 {
+	if f.question != "" && p.id.Attempt == 1 {
 		return m.question(p)
 	}
-	if f.asks != "" {
+	if f.question != "" {
 		for in := range m.store.View().RunInputs(p.id.Run) {
 			if in.Response == nil || in.Response.Value == nil || string(in.Response.Value.Data) != "true" {
 				return m.finish(p, nil, `"not done"`)
 			}
 		}
 	}
-	m.chatter(p)
-	m.work(p, m.about(f.rest), func() error { return m.goOn(p) })
+	m.printOutput(p)
+	m.work(p, m.jitter(f.selfTime), func() error { return m.advance(p) })
 	return nil
 }
 
-// question asks a person, and gives the process up meanwhile.
-func (m *mesh) question(p *play) error {
-	in := &scheduler.SubmitInput{Session: p.on.session, Execution: p.id.String(), Number: 1, Key: "ask", Template: p.flow.asks, Schema: `{"type":"boolean"}`}
+// question requests input from a user and suspends the execution.
+func (m *mesh) question(p *execution) error {
+	in := &scheduler.SubmitInput{Session: p.agent.session, Execution: p.id.String(), Number: 1, Key: "ask", Template: p.flow.question, Schema: `{"type":"boolean"}`}
 	for i, argument := range m.store.View().Step(p.id.StepID()).Arguments {
 		if name := p.flow.parameters[i].name; strings.Contains(in.Template, "{"+name+"}") {
 			in.Placeholders = append(in.Placeholders, state.Placeholder{Name: name, Value: argument})
 		}
 	}
-	answer, err := m.ask(nil, in)
+	answer, err := m.request(nil, in)
 	if err != nil {
 		return err
 	}
 	m.respondLater(answer.InputID)
-	_, err = m.decide(&scheduler.Suspend{Session: p.on.session, Execution: p.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: answer.InputID}}})
+	_, err = m.decide(&scheduler.Suspend{Session: p.agent.session, Execution: p.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: answer.InputID}}})
 	return err
 }
 
-// goOn makes the next calls of a workflow, or ends it.
-func (m *mesh) goOn(p *play) error {
-	if m.playing[p.id.String()] != p {
+// advance submits the next calls of a workflow, or finishes it.
+func (m *mesh) advance(p *execution) error {
+	if m.executions[p.id.String()] != p {
 		return nil
 	}
 	if p.blocked {
 		p.blocked = false
-		p.on.running++
+		p.agent.running++
 	}
 	if p.failed != nil {
 		return m.finish(p, p.failed, "")
@@ -214,13 +215,13 @@ func (m *mesh) goOn(p *play) error {
 	}
 	c := p.flow.calls[p.stage]
 	p.stage++
-	p.open = c.items
+	p.pending = c.items
 	p.blocked = true
-	p.on.running--
+	p.agent.running--
 	requests := []scheduler.Request{}
 	for i := range c.items {
 		p.requests++
-		r := &scheduler.SubmitStep{Session: p.on.session, Parent: p.id.String(), Number: p.requests, Module: p.flow.module, Target: c.task, Type: state.TypeTask,
+		r := &scheduler.SubmitStep{Session: p.agent.session, Parent: p.id.String(), Number: p.requests, Module: p.flow.module, Target: c.task, Type: state.TypeTask,
 			Arguments: []state.Value{{Data: fmt.Append(nil, i)}}}
 		if c.retry > 0 {
 			r.Retries = &state.Retries{Limit: &c.retry, BackoffMin: 5000, BackoffMax: 20_000}
@@ -232,7 +233,7 @@ func (m *mesh) goOn(p *play) error {
 	}
 	answers, err := m.decide(requests...)
 	for _, some := range chunks(answers) {
-		on := &scheduler.AddDependency{Session: p.on.session, Execution: p.id.String(), On: some}
+		on := &scheduler.AddDependency{Session: p.agent.session, Execution: p.id.String(), On: some}
 		if err == nil {
 			_, err = m.decide(on)
 		}
@@ -251,24 +252,25 @@ func chunks(answers []scheduler.Answer) (out [][]string) {
 	return out
 }
 
-// finish reports how an execution has ended.
-func (m *mesh) finish(p *play, failed *state.Error, value string) error {
+// finish reports the result of an execution.
+func (m *mesh) finish(p *execution, failed *state.Error, value string) error {
 	result := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(value)}}
 	if failed != nil {
 		result = state.Result{Type: state.ResultError, Error: failed}
 	}
-	_, err := m.decide(&scheduler.ReportResult{Session: p.on.session, Execution: p.id.String(), Result: result, Used: m.used(p)})
+	_, err := m.decide(&scheduler.ReportResult{Session: p.agent.session, Execution: p.id.String(), Result: result, Used: m.usage(p)})
 	return err
 }
 
-// used makes up what an execution has used. Each task has a size of its own, and every fourth one grows from day to day.
-func (m *mesh) used(p *play) *state.Usage {
+// usage fabricates the resource usage of an execution. Each task has its own size, and every fourth
+// one grows from day to day.
+func (m *mesh) usage(p *execution) *state.Usage {
 	if p.call == nil {
 		return &state.Usage{CPU: 9000, Memory: 3 << 20, Read: 900, Written: 700}
 	}
 	e := m.store.View().Execution(p.id)
-	kind, luck := int64(crc32.ChecksumIEEE([]byte(e.Target))), int64(crc32.ChecksumIEEE([]byte(e.ID().String())))
-	memory := (20 + luck%4) << (17 + kind%7)
+	kind, noise := int64(crc32.ChecksumIEEE([]byte(e.Target))), int64(crc32.ChecksumIEEE([]byte(e.ID().String())))
+	memory := (20 + noise%4) << (17 + kind%7)
 	if kind%4 == 0 {
 		memory += memory * (20 - time.Since(time.UnixMilli(e.AssignedAt)).Milliseconds()/86_400_000) / 10
 	}
@@ -279,14 +281,14 @@ func (m *mesh) used(p *play) *state.Usage {
 	return u
 }
 
-// raised is an exception as Python reports it.
-func raised(f *flow, function, text string) *state.Error {
+// pythonError returns an exception as Python would report it.
+func pythonError(f *flow, function, text string) *state.Error {
 	kind, message, _ := strings.Cut(text, ": ")
 	return &state.Error{Type: kind, Message: message, Frames: []state.Frame{{File: f.module + ".py", Line: 40 + len(function), Name: function, Code: "raise " + kind + "(" + quote(message) + ")"}}}
 }
 
-// about is a time near the given one, sometimes much longer.
-func (m *mesh) about(d time.Duration) int64 {
+// jitter returns a random duration near d, in milliseconds. Occasionally it is much longer.
+func (m *mesh) jitter(d time.Duration) int64 {
 	factor := .7 + .6*m.random.Float64()
 	if m.random.IntN(40) == 0 {
 		factor *= 3
@@ -295,7 +297,7 @@ func (m *mesh) about(d time.Duration) int64 {
 }
 
 func quote(text string) string {
-	out, _ := json.Marshal(text) // a string always has a JSON text
+	out, _ := json.Marshal(text) // marshaling a string cannot fail
 	return string(out)
 }
 
@@ -303,7 +305,7 @@ func number(from, to int) func(*mesh) string {
 	return func(m *mesh) string { return fmt.Sprint(from + m.random.IntN(to-from+1)) }
 }
 
-func one(texts ...string) func(*mesh) string {
+func oneOf(texts ...string) func(*mesh) string {
 	return func(m *mesh) string { return quote(texts[m.random.IntN(len(texts))]) }
 }
 

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// writeCode writes the modules in Python, so that a node can run what the sample names. Calls take a moment there.
+// writeCode writes the sample's Python modules, so that a node can run its workflows. Their tasks
+// sleep only briefly.
 func writeCode(dir string) error {
 	modules := map[string]*strings.Builder{}
 	for _, f := range flows {
@@ -25,7 +26,7 @@ func writeCode(dir string) error {
 			if c.gpu {
 				options = `needs={"gpu": 1}`
 			}
-			fmt.Fprintf(out, "\n\n@task(%s)\ndef %s(item: int) -> str:\n    print(%q)\n    time.sleep(%g)\n    return \"ok\"\n", options, c.task, c.task+": begun", min(c.lasts.Seconds()/10, 2))
+			fmt.Fprintf(out, "\n\n@task(%s)\ndef %s(item: int) -> str:\n    print(%q)\n    time.sleep(%g)\n    return \"ok\"\n", options, c.task, c.task+": begun", min(c.duration.Seconds()/10, 2))
 		}
 		writeFlow(out, f)
 	}
@@ -54,13 +55,13 @@ func writeFlow(out *strings.Builder, f flow) {
 	for _, p := range f.parameters {
 		text := p.name + ": " + p.kind
 		if f.cron != "" {
-			text += " = " + p.usual()
+			text += " = " + p.defaultValue()
 		}
 		parameters, names = append(parameters, text), append(names, p.name+"="+p.name)
 	}
 	fmt.Fprintf(out, "\n\n@workflow(%s)\ndef %s(%s) -> str:\n    \"\"\"%s\"\"\"\n", options, f.name, strings.Join(parameters, ", "), f.doc)
-	if f.asks != "" {
-		fmt.Fprintf(out, "    if not Prompt(%q, bool, title=%q)(%s):\n        return \"not done\"\n", f.asks, f.name, strings.Join(names, ", "))
+	if f.question != "" {
+		fmt.Fprintf(out, "    if not Prompt(%q, bool, title=%q)(%s):\n        return \"not done\"\n", f.question, f.name, strings.Join(names, ", "))
 	}
 	if f.lines > 0 {
 		fmt.Fprintf(out, "    for row in range(%d):\n        print(\"row\", row + 1)\n", f.lines)

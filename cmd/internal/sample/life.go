@@ -18,21 +18,21 @@ import (
 const (
 	minute = int64(60_000)
 	hour   = 60 * minute
-	// byHand is how many runs people start.
-	byHand = 880
-	// silence is for how long lisbon has not been heard of.
+	// manualRuns is the number of runs that users start.
+	manualRuns = 880
+	// silence is how long the node lisbon has been unreachable at the end of the sample.
 	silence = 5 * time.Hour
 )
 
-// live plays the 18 days.
-func (m *mesh) live() error {
-	people, err := m.begun()
+// simulate simulates the 18 days.
+func (m *mesh) simulate() error {
+	people, err := m.setUp()
 	if err != nil {
 		return err
 	}
 	start := m.now
-	for range byHand {
-		when, by, f := m.workingTime(start), &people[m.random.IntN(len(people))], m.anyFlow()
+	for range manualRuns {
+		when, by, f := m.workingTime(start), &people[m.random.IntN(len(people))], m.randomFlow()
 		m.at(when, func() error { return m.submit(by, f, state.Options{}) })
 	}
 	for _, big := range []struct {
@@ -55,29 +55,29 @@ func (m *mesh) live() error {
 	}
 	m.at(m.end-30*hour, func() error {
 		f := find("close_month")
-		answer, err := m.ask(&people[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
+		answer, err := m.request(&people[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
 		m.at(m.now+5000, func() error {
-			_, err := m.ask(&people[1], &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
+			_, err := m.request(&people[1], &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
 			return err
 		})
 		return err
 	})
 	m.at(m.end-silence.Milliseconds(), m.loseLisbon)
 	m.at(m.end-9*24*hour, func() error {
-		_, err := m.ask(&people[1], &scheduler.PauseSchedule{RequestID: m.id(), Workspace: m.workspace, Name: "sales/forecast"})
+		_, err := m.request(&people[1], &scheduler.PauseSchedule{RequestID: m.id(), Workspace: m.workspace, Name: "sales/forecast"})
 		return err
 	})
-	m.at(m.end-8*minute, func() error { // what waits at the end
+	m.at(m.end-8*minute, func() error { // still queued at the end
 		f := find("clean_up")
-		_, err := m.ask(&people[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
+		_, err := m.request(&people[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
 		return err
 	})
-	return m.until(m.end)
+	return m.runUntil(m.end)
 }
 
-// begun is the first minute of the mesh: its people, nodes, workflows and schedules.
-func (m *mesh) begun() (people []scheduler.Principal, err error) {
-	made, err := m.ask(nil, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+// setUp simulates the first minute of the mesh, creating its users, nodes, workflows and schedules.
+func (m *mesh) setUp() (people []scheduler.Principal, err error) {
+	made, err := m.request(nil, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	if err != nil {
 		return nil, err
 	}
@@ -89,14 +89,14 @@ func (m *mesh) begun() (people []scheduler.Principal, err error) {
 		has      state.Amounts
 	}{{m.node.NodeID, "rome", 8, nil}, {m.id(), "lisbon", 6, state.Amounts{"gpu": state.One}}}
 	for _, n := range nodes {
-		if _, err := m.ask(nil, &scheduler.SeeMember{ID: n.id, Name: n.name, Version: version.String(), Schema: supports}); err != nil {
+		if _, err := m.request(nil, &scheduler.SeeMember{ID: n.id, Name: n.name, Version: version.String(), Schema: supports}); err != nil {
 			return nil, err
 		}
 	}
 	m.now += minute
 	for _, name := range []string{"ann", "joe", "eva", "ci"} {
 		text := sha256.Sum256([]byte("sample " + name))
-		token, err := m.ask(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(text[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.Everywhere}})
+		token, err := m.request(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(text[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.Everywhere}})
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +106,7 @@ func (m *mesh) begun() (people []scheduler.Principal, err error) {
 	for _, n := range nodes {
 		a := &agent{session: "S" + m.id(), node: n.name, serves: serves}
 		m.agents[a.session] = a
-		if _, err := m.ask(nil, &scheduler.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
+		if _, err := m.request(nil, &scheduler.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
 			Slots: n.slots, Targets: targets, Resources: n.has, Schema: supports}); err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func (m *mesh) begun() (people []scheduler.Principal, err error) {
 	return people, m.register(&people[0])
 }
 
-// targets are what both nodes serve.
+// targets returns the targets that both nodes serve.
 func (m *mesh) targets() (targets []state.DeclaredTarget, serves map[state.Class]bool) {
 	serves = map[state.Class]bool{}
 	for _, f := range flows {
@@ -137,7 +137,8 @@ func (m *mesh) targets() (targets []state.DeclaredTarget, serves map[state.Class
 	return targets, serves
 }
 
-// register makes the workflows known, with the schedules of the code, and makes those of a person.
+// register registers the workflows with the schedules declared in their code, and creates the
+// user-defined schedules.
 func (m *mesh) register(by *scheduler.Principal) error {
 	modules := map[string]*scheduler.ModuleManifest{}
 	request := &scheduler.RegisterManifests{RequestID: m.id(), Workspace: m.workspace}
@@ -146,7 +147,7 @@ func (m *mesh) register(by *scheduler.Principal) error {
 		for _, p := range f.parameters {
 			parameter := apitype.Parameter{Name: p.name, Annotation: apitype.OrNil(p.kind), Schema: schemas[p.kind]}
 			if f.cron != "" {
-				parameter.Default = apitype.OrNil(p.usual())
+				parameter.Default = apitype.OrNil(p.defaultValue())
 			}
 			d.Parameters = append(d.Parameters, parameter)
 		}
@@ -155,7 +156,7 @@ func (m *mesh) register(by *scheduler.Principal) error {
 			if f.zone != "" {
 				plan["timezone"] = f.zone
 			}
-			d.Schedule, _ = json.Marshal(plan) // texts alone
+			d.Schedule, _ = json.Marshal(plan) // marshaling strings cannot fail
 		}
 		w, err := definition.Registration(f.name, d)
 		if err != nil {
@@ -172,12 +173,12 @@ func (m *mesh) register(by *scheduler.Principal) error {
 			delete(modules, f.module)
 		}
 	}
-	if _, err := m.ask(by, request); err != nil {
+	if _, err := m.request(by, request); err != nil {
 		return err
 	}
 	for _, s := range []struct{ name, flow, cron, zone string }{{"letters-to-read", "audience", "0 9 * * mon,thu", "Europe/Lisbon"}, {"index-de", "build_search", "45 1 * * *", ""}} {
 		f := find(s.flow)
-		if _, err := m.ask(by, &scheduler.PutSchedule{RequestID: m.id(), Workspace: m.workspace, Name: s.name, Create: true,
+		if _, err := m.request(by, &scheduler.PutSchedule{RequestID: m.id(), Workspace: m.workspace, Name: s.name, Create: true,
 			Plan: state.Plan{Module: f.module, Target: f.name, Arguments: m.arguments(f), Cron: s.cron, Zone: s.zone}}); err != nil {
 			return err
 		}
@@ -198,22 +199,22 @@ func (m *mesh) arguments(f *flow) (out []state.Value) {
 	return out
 }
 
-// anyFlow is one that people start, the usual ones more often.
-func (m *mesh) anyFlow() *flow {
+// randomFlow returns a flow chosen at random by weight.
+func (m *mesh) randomFlow() *flow {
 	all := 0
 	for _, f := range flows {
-		all += f.often
+		all += f.weight
 	}
 	n := m.random.IntN(all)
 	for i := range flows {
-		if n -= flows[i].often; n < 0 {
+		if n -= flows[i].weight; n < 0 {
 			return &flows[i]
 		}
 	}
 	return &flows[0]
 }
 
-// workingTime is a time at which people are at work, mostly.
+// workingTime returns a random time after start, usually during working hours.
 func (m *mesh) workingTime(start int64) int64 {
 	for {
 		at := start + m.random.Int64N(m.end-start-10*minute)
@@ -225,24 +226,24 @@ func (m *mesh) workingTime(start int64) int64 {
 	}
 }
 
-// submit starts a run. People cancel a few of them.
+// submit starts a run. A few runs are later cancelled.
 func (m *mesh) submit(by *scheduler.Principal, f *flow, o state.Options, arguments ...string) error {
 	values := m.arguments(f)
 	for i, text := range arguments {
 		values[i].Data = []byte(text)
 	}
-	answer, err := m.ask(by, &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: values, Options: o})
+	answer, err := m.request(by, &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: values, Options: o})
 	if err != nil || len(arguments) > 0 || m.random.IntN(45) > 0 {
 		return err
 	}
 	m.at(m.now+m.random.Int64N(30_000), func() error {
-		_, err := m.ask(by, &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
+		_, err := m.request(by, &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
 		return err
 	})
 	return nil
 }
 
-// respondLater has somebody answer a question, some day.
+// respondLater schedules a user's response to a question.
 func (m *mesh) respondLater(input string) {
 	by := m.store.View().Tokens()
 	var people []scheduler.Principal
@@ -252,7 +253,7 @@ func (m *mesh) respondLater(input string) {
 	person := people[m.random.IntN(len(people))]
 	wait := 4*minute + m.random.Int64N(3*hour)
 	if m.end-m.now < 4*hour {
-		return // these are open
+		return // leave recent questions open
 	}
 	m.at(m.now+wait, func() error {
 		id, _ := state.ParseInputID(input)
@@ -266,21 +267,22 @@ func (m *mesh) respondLater(input string) {
 		case 1:
 			r = &scheduler.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("false")}}
 		}
-		_, err := m.ask(&person, r)
+		_, err := m.request(&person, r)
 		return err
 	})
 }
 
-// loseLisbon has the node fall silent. What it ran is given up, but for what has a long lease.
+// loseLisbon makes the node lisbon unreachable. Its executions are abandoned, except for those with
+// a long lease.
 func (m *mesh) loseLisbon() error {
 	for _, a := range m.agents {
 		if a.node != "lisbon" {
 			continue
 		}
 		a.silent, a.since = true, m.now
-		for _, id := range slices.Sorted(maps.Keys(m.playing)) {
-			p := m.playing[id]
-			if p == nil || p.on != a || m.store.View().Execution(p.id).Lease > 0 {
+		for _, id := range slices.Sorted(maps.Keys(m.executions)) {
+			p := m.executions[id]
+			if p == nil || p.agent != a || m.store.View().Execution(p.id).Lease > 0 {
 				continue
 			}
 			if _, err := m.decide(&scheduler.EndLease{Session: a.session, Execution: id, Reason: "node lisbon has not been heard of for 10 s"}); err != nil {
@@ -293,7 +295,7 @@ func (m *mesh) loseLisbon() error {
 	}
 	for member := range m.store.View().Members() {
 		if member.Name == "lisbon" {
-			_, err := m.ask(nil, &scheduler.SeeMember{ID: member.ID, Away: true})
+			_, err := m.request(nil, &scheduler.SeeMember{ID: member.ID, Away: true})
 			return err
 		}
 	}

@@ -1,10 +1,13 @@
-// Command sample makes the data directory of a mesh that has been busy for 18 days, to look at the page and at the command line with it:
+// Command sample makes the data directory of a mesh that has been busy for 18 days, to look at the
+// page and at the command line with it:
 //
 //	go run ./cmd/internal/sample /tmp/sample
 //	go run ./cmd/coflux-node --name rome --data-dir /tmp/sample/data --path /tmp/sample/code --repo sales --http-port 7801 --gossip-port 7802 --peer-port 7803
 //
-// It has 31 workflows in 8 modules, and some 2,700 runs in all states, with people, schedules, questions, logs, metrics and files. Two runs have 5,000 steps,
-// one has printed 200,000 lines, and the node lisbon is silent. The rows are those of a real node, because scheduler.Step decides them all.
+// It has 31 workflows in 8 modules, and some 2,700 runs in all states, with people, schedules,
+// questions, logs, metrics and files. Two runs have 5,000 steps, one has printed 200,000 lines, and
+// the node lisbon is silent. The rows are those of a real node, because scheduler.Step decides them
+// all.
 package main
 
 import (
@@ -26,7 +29,7 @@ func main() {
 	}
 }
 
-// write fills an empty or new directory.
+// write generates the sample in dir, which must be empty or not exist.
 func write(ctx context.Context, dir string, now time.Time) error {
 	if err := writeCode(filepath.Join(dir, "code")); err != nil {
 		return err
@@ -35,7 +38,7 @@ func write(ctx context.Context, dir string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := m.live(); err != nil {
+	if err := m.simulate(); err != nil {
 		return fmt.Errorf("after %s: %w", time.UnixMilli(m.now), err)
 	}
 	return m.close()

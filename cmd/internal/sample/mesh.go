@@ -21,79 +21,80 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// mesh is the leader of a mesh that lives in a loop, with a clock of its own. All times are milliseconds.
+// mesh simulates the leader of a mesh in an event loop with a virtual clock. All times are in
+// milliseconds.
 type mesh struct {
-	ctx       context.Context
-	dir       string
-	node      consensus.Identity // of the node that opens the directory
-	store     *state.Store
-	random    *rand.Rand
-	now, end  int64
-	again     int64 // as in scheduler.Output
-	later     agenda
-	planned   int // events so far
-	soft      scheduler.Soft
-	workspace string
-	agents    map[string]*agent // by session
-	playing   map[string]*play  // by execution
-	blobs     *blob.Local
-	lines     *notebook
-	points    *notebook
+	ctx        context.Context
+	dir        string
+	node       consensus.Identity // of the node that opens the directory
+	store      *state.Store
+	random     *rand.Rand
+	now, end   int64
+	again      int64 // as in scheduler.Output
+	events     eventQueue
+	planned    int // events so far
+	soft       scheduler.Soft
+	workspace  string
+	agents     map[string]*agent     // by session
+	executions map[string]*execution // by execution
+	blobs      *blob.Local
+	lines      *journalWriter
+	points     *journalWriter
 }
 
-// event is something that happens at a time.
+// event is an action scheduled for a given time.
 type event struct {
 	at     int64
-	number int // keeps the order of those of one time
+	number int // orders events with the same time
 	do     func() error
 }
 
-// agenda is a heap of events, the next one first.
-type agenda []event
+// eventQueue is a heap of events, earliest first.
+type eventQueue []event
 
-func (a agenda) Len() int { return len(a) }
-func (a agenda) Less(i, j int) bool {
+func (a eventQueue) Len() int { return len(a) }
+func (a eventQueue) Less(i, j int) bool {
 	return cmp.Or(cmp.Compare(a[i].at, a[j].at), a[i].number-a[j].number) < 0
 }
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(x any)   { *a = append(*a, x.(event)) }
-func (a *agenda) Pop() any {
+func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
+func (a *eventQueue) Push(x any)   { *a = append(*a, x.(event)) }
+func (a *eventQueue) Pop() any {
 	last := (*a)[len(*a)-1]
 	*a = (*a)[:len(*a)-1]
 	return last
 }
 
-// days is how long the mesh has lived.
+// days is the simulated age of the mesh.
 const days = 18
 
-// open begins a mesh in a new data directory.
+// open creates a mesh in a new data directory.
 func open(ctx context.Context, dir string, now time.Time) (*mesh, error) {
 	d, err := consensus.OpenDir(dir)
 	if err != nil {
 		return nil, err
 	}
 	m := &mesh{ctx: ctx, dir: dir, node: d.Identity(), store: state.New(), random: rand.New(rand.NewPCG(7, 7)), end: now.UnixMilli(),
-		now: now.Add(-days * 24 * time.Hour).UnixMilli(), agents: map[string]*agent{}, playing: map[string]*play{}}
+		now: now.Add(-days * 24 * time.Hour).UnixMilli(), agents: map[string]*agent{}, executions: map[string]*execution{}}
 	if err := d.Close(); err != nil {
 		return nil, err
 	}
 	if m.blobs, err = blob.Open(dir, nil); err != nil {
 		return nil, err
 	}
-	if m.lines, err = openNotebook(filepath.Join(dir, "journal")); err != nil {
+	if m.lines, err = openJournalWriter(filepath.Join(dir, "journal")); err != nil {
 		return nil, err
 	}
-	m.points, err = openNotebook(filepath.Join(dir, "metrics"))
+	m.points, err = openJournalWriter(filepath.Join(dir, "metrics"))
 	return m, err
 }
 
-// openNotebook opens a journal to write in.
-func openNotebook(dir string) (*notebook, error) {
+// openJournalWriter opens a journal for writing.
+func openJournalWriter(dir string) (*journalWriter, error) {
 	j, err := journal.Open(dir, hclog.NewNullLogger(), journal.Options{})
-	return &notebook{Journal: j, numbering: journal.NewNumbering()}, err
+	return &journalWriter{Journal: j, numbering: journal.NewNumbering()}, err
 }
 
-// close writes the state.
+// close closes the journals and the blob store, and writes the state.
 func (m *mesh) close() error {
 	m.lines.Stop()
 	m.points.Stop()
@@ -103,16 +104,16 @@ func (m *mesh) close() error {
 	return consensus.Seed(m.dir, m.store.Freeze(), hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Error}))
 }
 
-// at has something done at a time. What would come after the end does not happen.
+// at schedules do for the time when. Events after the end of the sample are dropped.
 func (m *mesh) at(when int64, do func() error) {
 	if when <= m.end {
 		m.planned++
-		heap.Push(&m.later, event{when, m.planned, do})
+		heap.Push(&m.events, event{when, m.planned, do})
 	}
 }
 
-// until lets the mesh live up to a time.
-func (m *mesh) until(end int64) error {
+// runUntil runs the simulation up to the time end.
+func (m *mesh) runUntil(end int64) error {
 	for {
 		next, do := m.next()
 		if next > end {
@@ -126,7 +127,7 @@ func (m *mesh) until(end int64) error {
 	}
 }
 
-// next is what happens next, and when.
+// next returns the next action and its time.
 func (m *mesh) next() (at int64, do func() error) {
 	at, do = m.end+1, func() error { _, err := m.decide(); return err }
 	v := m.store.View()
@@ -139,18 +140,19 @@ func (m *mesh) next() (at int64, do func() error) {
 	if m.again > 0 {
 		at = min(at, m.again)
 	}
-	if len(m.later) > 0 && m.later[0].at <= at {
-		e := heap.Pop(&m.later).(event)
+	if len(m.events) > 0 && m.events[0].at <= at {
+		e := heap.Pop(&m.events).(event)
 		return e.at, e.do
 	}
 	return at, do
 }
 
-// decide has the scheduler decide requests, as a leader does, and tells the agents.
+// decide runs requests through the scheduler, as a leader does, and delivers the resulting events
+// to the agents.
 func (m *mesh) decide(requests ...scheduler.Request) (answers []scheduler.Answer, err error) {
 	for more := true; more || len(requests) > 0; {
 		scratch := m.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: m.now, Random: m.random, Soft: m.known(), Requests: requests})
+		out := scheduler.Step(scratch, scheduler.Input{Now: m.now, Random: m.random, Soft: m.softState(), Requests: requests})
 		for i, r := range out.Replies {
 			if r.Err != nil {
 				return nil, fmt.Errorf("%s: %w", scheduler.Name(requests[i]), r.Err)
@@ -170,22 +172,22 @@ func (m *mesh) decide(requests ...scheduler.Request) (answers []scheduler.Answer
 			return nil, err
 		}
 		for _, e := range out.Events {
-			m.tell(e)
+			m.handleEvent(e)
 		}
 	}
 	return answers, nil
 }
 
-// ask has a person ask for something, nil = the mesh itself does.
-func (m *mesh) ask(by *scheduler.Principal, r scheduler.Request) (scheduler.Answer, error) {
+// request submits r on behalf of by, or of the mesh itself if by is nil.
+func (m *mesh) request(by *scheduler.Principal, r scheduler.Request) (scheduler.Answer, error) {
 	if by != nil {
 		r = &scheduler.Asked{By: *by, Request: r}
 	}
 	answers, err := m.decide(r)
-	return errorsFirst(answers, err)
+	return firstAnswer(answers, err)
 }
 
-func errorsFirst(answers []scheduler.Answer, err error) (scheduler.Answer, error) {
+func firstAnswer(answers []scheduler.Answer, err error) (scheduler.Answer, error) {
 	if err == nil && len(answers) == 0 {
 		err = errors.New("the scheduler gave no answer")
 	}
@@ -195,10 +197,10 @@ func errorsFirst(answers []scheduler.Answer, err error) (scheduler.Answer, error
 	return answers[0], nil
 }
 
-// id is a fresh id of a request.
+// id returns a new request ID.
 func (m *mesh) id() string {
 	var id ulid.ULID
-	_ = id.SetTime(uint64(m.now)) // which is no year beyond ULIDs
+	_ = id.SetTime(uint64(m.now)) // always within the range of a ULID
 	for i := 6; i < len(id); i++ {
 		id[i] = byte(m.random.Uint32())
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// notebook is a journal that entries are written to in batches.
-type notebook struct {
+// journalWriter writes entries to a journal in batches.
+type journalWriter struct {
 	*journal.Journal
 	numbering *journal.Numbering
 }
 
-// keep writes entries of one execution.
-func (m *mesh) keep(to *notebook, p *play, entries ...journal.Entry) error {
+// writeEntries writes journal entries for one execution.
+func (m *mesh) writeEntries(to *journalWriter, p *execution, entries ...journal.Entry) error {
 	var lines []journal.Line
 	for _, e := range entries {
 		e.RunID, e.ExecutionID, e.WorkspaceID = p.id.Run, p.id.String(), m.workspace
@@ -32,20 +32,20 @@ func (m *mesh) keep(to *notebook, p *play, entries ...journal.Entry) error {
 		}
 		lines = append(lines, line)
 	}
-	return to.Keep(m.ctx, lines...)
+	return to.Append(m.ctx, lines...)
 }
 
-// print is a line of text.
-func (m *mesh) print(p *play, at int64, level int, text string) error {
-	return m.keep(m.lines, p, journal.Entry{Timestamp: at, Level: level, Template: &text})
+// print writes one log line.
+func (m *mesh) print(p *execution, at int64, level int, text string) error {
+	return m.writeEntries(m.lines, p, journal.Entry{Timestamp: at, Level: level, Template: &text})
 }
 
-// longLog is how many lines the longest log has.
+// longLog is the number of lines in the longest log.
 const longLog = 200_000
 
-// chatter is what a workflow prints by itself.
-func (m *mesh) chatter(p *play) error {
-	n, lasts := p.flow.lines, p.flow.rest.Milliseconds()
+// printOutput writes the log lines that the workflow itself prints.
+func (m *mesh) printOutput(p *execution) error {
+	n, duration := p.flow.lines, p.flow.selfTime.Milliseconds()
 	if p.flow.name == "export_table" && m.end-m.now < 80*minute {
 		n = longLog
 	}
@@ -56,13 +56,13 @@ func (m *mesh) chatter(p *play) error {
 		if i%5000 == 4321 {
 			text, level = fmt.Sprintf("row %d has no price", i+1), 4
 		}
-		entries = append(entries, journal.Entry{Timestamp: m.now + lasts*int64(i)/int64(n), Level: level, Template: &text})
+		entries = append(entries, journal.Entry{Timestamp: m.now + duration*int64(i)/int64(n), Level: level, Template: &text})
 	}
-	return m.keep(m.lines, p, entries...)
+	return m.writeEntries(m.lines, p, entries...)
 }
 
-// record writes the points of a training.
-func (m *mesh) record(p *play, lasts int64) error {
+// recordMetric writes the metric points of a training task.
+func (m *mesh) recordMetric(p *execution, duration int64) error {
 	group := "training"
 	definition, err := json.Marshal(apitype.MetricDefinition{Group: &group})
 	if err != nil {
@@ -72,13 +72,13 @@ func (m *mesh) record(p *play, lasts int64) error {
 	const points = 400
 	for i := range points {
 		value := 2*math.Exp(-float64(i)/90) + .1 + .06*m.random.Float64()
-		entries = append(entries, journal.Entry{Timestamp: m.now + lasts*int64(i)/points, Metric: &journal.Metric{Key: p.call.metric, Value: value, At: float64(i)}})
+		entries = append(entries, journal.Entry{Timestamp: m.now + duration*int64(i)/points, Metric: &journal.Metric{Key: p.call.metric, Value: value, At: float64(i)}})
 	}
-	return m.keep(m.points, p, entries...)
+	return m.writeEntries(m.points, p, entries...)
 }
 
-// result ends a workflow with its value, which may have a file.
-func (m *mesh) result(p *play) error {
+// result finishes a workflow with its value, which may include a file.
+func (m *mesh) result(p *execution) error {
 	if p.flow.file == "" {
 		return m.finish(p, nil, fmt.Sprintf(`{"type":"dict","items":["done",%d]}`, p.requests))
 	}
@@ -95,12 +95,12 @@ func (m *mesh) result(p *play) error {
 	if err != nil {
 		return err
 	}
-	made, err := m.ask(nil, &scheduler.PersistAsset{Session: p.on.session, Execution: p.id.String(), Name: p.flow.file, Count: 1, Size: size, BlobKey: listKey,
+	made, err := m.request(nil, &scheduler.PersistAsset{Session: p.agent.session, Execution: p.id.String(), Name: p.flow.file, Count: 1, Size: size, BlobKey: listKey,
 		Entry: &state.AssetEntry{Path: p.flow.file, BlobKey: key, Size: size, Metadata: []byte(`{"type":"text/csv"}`)}})
 	if err != nil {
 		return err
 	}
-	_, err = m.decide(&scheduler.ReportResult{Session: p.on.session, Execution: p.id.String(), Result: state.Result{Type: state.ResultValue,
+	_, err = m.decide(&scheduler.ReportResult{Session: p.agent.session, Execution: p.id.String(), Result: state.Result{Type: state.ResultValue,
 		Value: &state.Value{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{*made.Asset}}}})
 	return err
 }

@@ -20,7 +20,7 @@ func TestSampleIsLively(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.live(); err != nil {
+	if err := m.simulate(); err != nil {
 		t.Fatal(err)
 	}
 	v := m.store.View()

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// Styles of a span, as the numbers of ANSI's SGR.
+// Styles of a span, as ANSI SGR parameters.
 const (
 	StylePlain  = ""
 	StyleBold   = "1"
@@ -74,7 +74,8 @@ func (l Line) Render(width int, colour bool) string {
 	return b.String()
 }
 
-// wrap breaks a line at spaces, so that each part fits a width. Later parts stand below the first one, a little to the right.
+// wrap breaks a line at spaces, so that each part fits a width. Later parts stand below the first
+// one, a little to the right.
 func (l Line) wrap(width int) (rows []Line) {
 	var row Line
 	at, indent := 0, -1
@@ -111,7 +112,7 @@ func Wrap(lines []Line, width int) (all []Line) {
 type Screen struct {
 	Out   io.Writer
 	Size  func() (width, height int)
-	Plain bool // without colours and other styles
+	Plain bool // no colours or other styles
 	drawn int  // lines on the terminal now
 }
 
@@ -151,7 +152,8 @@ func (s *Screen) Print(lines []Line) {
 // Prompt asks for a line below what was drawn.
 func (s *Screen) Prompt(text string) { _, _ = io.WriteString(s.Out, escape.Text(text)) }
 
-// Keep leaves what was drawn, and a prompt below it, on the terminal. A person who answered it has ended its line.
+// Keep leaves what was drawn, and a prompt below it, on the terminal. A person who answered it has
+// ended its line.
 func (s *Screen) Keep(answered bool) {
 	if !answered {
 		_, _ = io.WriteString(s.Out, "\n")

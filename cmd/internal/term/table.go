@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// optionalColumns are the columns that a table leaves out on a terminal that is too narrow for all, the least important one first.
+// optionalColumns are the columns that a table leaves out on a terminal that is too narrow for all,
+// the least important one first.
 var optionalColumns = []string{
 	"Pool", "Version", "Blob key", "Resources", "Requires", "Dependencies", "Files", "Removed", "Size", "Steps", "Tags", "Type", "Address", "Client", "Slots", "Provides",
 	"Goal", "Gate", "p99", "p90", "Usually", "From", "Node", "Workspace", "Executions", "Modules", "By", "Set", "In the code", "On", "Took", "Arguments", "Started", "Since",
@@ -32,7 +33,8 @@ func OmittedNote(left []string) string { return "Too narrow for: " + strings.Joi
 // flattenCell keeps a cell on its line.
 var flattenCell = strings.NewReplacer("\n", " ", "\t", " ")
 
-// Table lays a table out for a width, 0 = any, and names the columns for which there is no room. A terminal gets a bold head.
+// Table lays a table out for a width, 0 = any, and names the columns for which there is no room. A
+// terminal gets a bold head.
 func Table(rows [][]string, room int, now time.Time) (lines []Line, left []string) {
 	clean := make([][]string, len(rows))
 	for i, row := range rows {
@@ -45,7 +47,7 @@ func Table(rows [][]string, room int, now time.Time) (lines []Line, left []strin
 	if room > 0 && totalWidth(widths) > room {
 		shortenTimes(clean, now)
 		widths = ColumnWidths(clean)
-		left = fit(clean, widths, room)
+		left = fitColumns(clean, widths, room)
 	}
 	for n, row := range clean {
 		var l Line
@@ -60,7 +62,7 @@ func Table(rows [][]string, room int, now time.Time) (lines []Line, left []strin
 			}
 			l = append(l, Span{style, text}, Plain(strings.Repeat(" ", widths[i]+ColumnGap-Width(text))))
 		}
-		for len(l) > 0 && strings.TrimRight(l[len(l)-1].Text, " ") == "" { // an empty cell at the end leaves no spaces
+		for len(l) > 0 && strings.TrimRight(l[len(l)-1].Text, " ") == "" { // no trailing spaces after empty cells
 			l = l[:len(l)-1]
 		}
 		lines = append(lines, l)
@@ -103,43 +105,44 @@ func totalWidth(widths []int) int {
 	return all
 }
 
-// fit narrows columns until they have room, and names those that it leaves out.
-func fit(rows [][]string, widths []int, room int) (left []string) {
-	head, least := rows[0], make([]int, len(widths))
+// fitColumns shrinks widths until the table fits in maxWidth, and returns the names of the columns
+// that it dropped.
+func fitColumns(rows [][]string, widths []int, maxWidth int) (left []string) {
+	head, minimum := rows[0], make([]int, len(widths))
 	for i := range widths {
-		if least[i] = min(widths[i], cmp.Or(minWidths[head[i]], DefaultMinWidth)); i == 0 { // it names the row in other commands
-			least[i] = widths[i]
+		if minimum[i] = min(widths[i], cmp.Or(minWidths[head[i]], DefaultMinWidth)); i == 0 { // identifies the row in other commands
+			minimum[i] = widths[i]
 		}
 	}
-	whole := slices.Clone(widths)
-	drop := func(i int) { widths[i], least[i] = 0, 0 }
+	fullWidths := slices.Clone(widths)
+	drop := func(i int) { widths[i], minimum[i] = 0, 0 }
 	for i := 1; i < len(widths); i++ { // a column that says nothing
-		if totalWidth(widths) > room && !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[i] != "" && row[i] != "-" }) {
+		if totalWidth(widths) > maxWidth && !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[i] != "" && row[i] != "-" }) {
 			drop(i)
 		}
 	}
 	for _, name := range optionalColumns {
-		if i := slices.Index(head, name); i > 0 && widths[i] > 0 && totalWidth(least) > room {
+		if i := slices.Index(head, name); i > 0 && widths[i] > 0 && totalWidth(minimum) > maxWidth {
 			drop(i)
 			left = append(left, name)
 		}
 	}
-	for n, name := range slices.Backward(left) { // what was left out first may have been small
+	for n, name := range slices.Backward(left) { // a narrow column dropped early may fit after all
 		i := slices.Index(head, name)
-		if need := min(whole[i], cmp.Or(minWidths[name], DefaultMinWidth)); totalWidth(least)+ColumnGap+need <= room {
-			widths[i], least[i] = whole[i], need
+		if need := min(fullWidths[i], cmp.Or(minWidths[name], DefaultMinWidth)); totalWidth(minimum)+ColumnGap+need <= maxWidth {
+			widths[i], minimum[i] = fullWidths[i], need
 			left = slices.Delete(left, n, n+1)
 		}
 	}
-	if totalWidth(least) > room { // on a very narrow terminal
-		for i := range least {
-			least[i] = min(least[i], narrowestWidth)
+	if totalWidth(minimum) > maxWidth { // on a very narrow terminal
+		for i := range minimum {
+			minimum[i] = min(minimum[i], narrowestWidth)
 		}
 	}
-	for totalWidth(widths) > room {
+	for totalWidth(widths) > maxWidth {
 		longest := -1
 		for i, w := range widths {
-			if w > least[i] && (longest < 0 || w > widths[longest]) {
+			if w > minimum[i] && (longest < 0 || w > widths[longest]) {
 				longest = i
 			}
 		}
@@ -154,7 +157,8 @@ func fit(rows [][]string, widths []int, room int) (left []string) {
 // fullTimePattern matches a time as FormatTime writes it.
 var fullTimePattern = regexp.MustCompile(`^(\d{4})-(\d\d-\d\d \d\d:\d\d):\d\d( [A-Z+-]\w+)?$`)
 
-// shortenTimes leaves out the seconds, and the year if it is the present one.
+// shortenTimes shortens the timestamps in rows: it omits the seconds, and the year if it is the
+// current one.
 func shortenTimes(rows [][]string, now time.Time) {
 	for _, row := range rows {
 		for i, cell := range row {

@@ -1,4 +1,4 @@
-// Package version knows which release this program is, and from which commit it was built.
+// Package version reports the release of this program and the commit it was built from.
 package version
 
 import (
@@ -6,21 +6,24 @@ import (
 	"runtime/debug"
 )
 
-// Release is the version that this source tree is, or leads to. pyproject.toml repeats it, and the release command compares the two.
+// Release is the current or upcoming version of this source tree. pyproject.toml repeats it, and
+// the release command checks that the two match.
 const Release = "0.1.0"
 
 // commit can be given when the program is built without Go's stamp of the version control system:
-// go build -buildvcs=false -ldflags "-X github.com/coflux-mesh/coflux/cmd/internal/version.commit=$(git rev-parse HEAD)".
+// go build -buildvcs=false -ldflags "-X
+// github.com/coflux-mesh/coflux/cmd/internal/version.commit=$(git rev-parse HEAD)".
 var commit string
 
-// String is the release and the commit that this program was built from, such as 0.1.0+5e4fd66b4c. It ends with
-// .modified if the source had changes that were not committed.
+// String returns the release and the commit that this program was built from, such as
+// 0.1.0+5e4fd66b4c. It ends with .modified if the source had uncommitted changes.
 func String() string {
 	info, _ := debug.ReadBuildInfo()
 	return versionOf(commit, info)
 }
 
-// pseudo ends the version of a module that was fetched at a commit without a tag.
+// pseudo matches the commit at the end of a pseudo-version, the version of a module fetched at an
+// untagged commit.
 var pseudo = regexp.MustCompile(`-([0-9a-f]{12})$`)
 
 func versionOf(revision string, info *debug.BuildInfo) string {

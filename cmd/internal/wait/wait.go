@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// RequestTimeout bounds how long a submission is repeated, with the same request id, while no leader
-// answers.
+// RequestTimeout bounds how long a submission is repeated, with the same request id, while no
+// leader answers.
 const RequestTimeout = 30 * time.Second
 
 // ImportPollInterval is how often it is asked whether a module was imported.

@@ -1,4 +1,4 @@
-// Package audit records the requests of clients to a node, as lines of JSON in files of a bounded size.
+// Package audit records client requests to a node as JSON lines in size-limited files.
 package audit
 
 import (
@@ -16,25 +16,27 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// Entry is one request of a client. It has neither the body of the request nor anything secret.
+// Entry is one client request. It contains neither the request body nor any secret.
 type Entry struct {
-	Time  int64  `json:"time"`            // when it was answered, milliseconds since 1970
-	Node  string `json:"node,omitempty"`  // name of the node that the client spoke to; not in the file, which is that node's
+	Time  int64  `json:"time"`            // when it was answered, in Unix milliseconds
+	Node  string `json:"node,omitempty"`  // the node that the client called; not stored in that node's file
 	Who   string `json:"who"`             // name of the token, or for example "anonymous"
-	Token string `json:"token,omitempty"` // its id
+	Token string `json:"token,omitempty"` // ID of the token
 	Role  string `json:"role,omitempty"`
 	From  string `json:"from"` // address of the client
-	// Request is the method and the route, and Outcome "allowed" or the code of the error.
+	// Request is the method and route. Outcome is "allowed" or the error code.
 	Request string `json:"request"`
 	Outcome string `json:"outcome"`
-	// About names the subjects of the request, by the names that the API has for them: runId, workspaceId, module, requestId.
+	// About identifies the subjects of the request by their API names: runId, workspaceId, module,
+	// requestId.
 	About map[string]string `json:"about,omitempty"`
 }
 
 // Allowed is the Outcome of requests that were not refused.
 const Allowed = "allowed"
 
-// Log is the audit log of one node. Refusals have files of their own, so that many of them displace no changes.
+// Log is the audit log of one node. Refusals go to separate files, so that a flood of them cannot
+// displace the record of changes.
 type Log struct {
 	mu       sync.Mutex // guards the files
 	allowed  series
@@ -43,15 +45,16 @@ type Log struct {
 	fileSize int64
 }
 
-// series are files that follow each other: NAME.jsonl is written, NAME.1.jsonl came before it, and so on.
+// series is a set of rotated files: NAME.jsonl is the current one, NAME.1.jsonl the previous one,
+// and so on.
 type series struct {
 	base string // their path without .jsonl
-	keep int    // how many there may be
+	keep int    // maximum number of files
 	file *os.File
 	size int64
 }
 
-// Open makes the directory if there is none.
+// Open opens the audit log in dir, creating the directory if necessary.
 func Open(dir string) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the directory of the audit log: %w", err)
@@ -80,7 +83,7 @@ func (l *Log) Append(e Entry) error {
 	return nil
 }
 
-// Close closes the files; nil has none.
+// Close closes the files. It does nothing on a nil Log.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil
@@ -111,13 +114,14 @@ func (s *series) write(line []byte, limit int64) error {
 	}
 	n, err := s.file.Write(line)
 	s.size += int64(n)
-	if err != nil { // the next entry begins a line of its own
+	if err != nil { // so that the next entry starts on a new line
 		err = errors.Join(err, s.close())
 	}
 	return err
 }
 
-// open continues the newest file. If a power cut has left half a line at its end, the next entry begins a new one.
+// open opens the newest file for appending. If a power failure left a partial last line, the next
+// entry starts on a new line.
 func (s *series) open() error {
 	f, err := os.OpenFile(s.name(0), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
@@ -160,12 +164,13 @@ func (s *series) close() error {
 
 // Query selects entries.
 type Query struct {
-	Since int64  `json:"since"` // milliseconds since 1970
+	Since int64  `json:"since"` // Unix milliseconds
 	Who   string `json:"who"`   // name or id of a token; empty = all
-	Limit int    `json:"limit"` // only the newest
+	Limit int    `json:"limit"` // maximum number of entries; the newest are kept
 }
 
-// Read gives entries, the oldest first. It reads no more files than it needs, and holds up no entry that is written meanwhile.
+// Read returns the matching entries, oldest first. It reads only the files that it needs, and does
+// not block concurrent writes.
 func (l *Log) Read(q Query) ([]Entry, error) {
 	files, err := l.open()
 	defer func() {
@@ -179,7 +184,7 @@ func (l *Log) Read(q Query) ([]Entry, error) {
 	all := []Entry{}
 	for _, series := range files {
 		var found []Entry
-		for _, f := range series { // the newest is the first
+		for _, f := range series { // newest first
 			if found = append(found, readFile(f, q)...); len(found) >= q.Limit {
 				break
 			}
@@ -189,7 +194,7 @@ func (l *Log) Read(q Query) ([]Entry, error) {
 	return Newest(all, q.Limit), nil
 }
 
-// open opens the files of each series for reading, before they are renamed.
+// open opens the files of each series for reading, before rotation can rename them.
 func (l *Log) open() (files [][]*os.File, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,15 +219,16 @@ func Newest(entries []Entry, limit int) []Entry {
 	return entries[max(0, len(entries)-limit):]
 }
 
-// readFile gives what a file has for a query, at most the newest; a damaged line is left out.
+// readFile returns the entries of a file that match q, possibly only the newest. It skips damaged
+// lines.
 func readFile(f *os.File, q Query) (found []Entry) {
 	lines := bufio.NewReader(f)
 	for {
 		line, err := lines.ReadString('\n')
 		if err != nil {
-			return found // the end
+			return found // end of file
 		}
-		if !q.wants(line) {
+		if !q.matches(line) {
 			continue
 		}
 		var e Entry
@@ -235,8 +241,8 @@ func readFile(f *os.File, q Query) (found []Entry) {
 	}
 }
 
-// wants looks at an entry that is still encoded, which is much quicker than to decode it.
-func (q Query) wants(line string) bool {
+// matches reports whether an encoded entry matches q. It is much faster than decoding the entry.
+func (q Query) matches(line string) bool {
 	if gjson.Get(line, "time").Int() < q.Since {
 		return false
 	}

@@ -82,7 +82,8 @@ func TestLog(t *testing.T) {
 	}
 }
 
-// BenchmarkRead looks for the last requests of everybody, and for those of somebody who made none, in a full log.
+// BenchmarkRead looks for the last requests of everybody, and for those of somebody who made none,
+// in a full log.
 func BenchmarkRead(b *testing.B) {
 	l, err := Open(b.TempDir())
 	if err != nil {

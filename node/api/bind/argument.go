@@ -28,12 +28,12 @@ func FromJSON(text []byte) (Argument, error) {
 	if !json.Valid(text) {
 		return Argument{}, errNotJSON
 	}
-	w := wrapper{in: text}
+	w := argumentEncoder{in: text}
 	var out, sorted bytes.Buffer
 	if err := w.value(&out, 0); err != nil || !w.unsorted {
 		return Argument{given: text, Text: out.Bytes()}, err
 	}
-	w = wrapper{in: text, sort: true}
+	w = argumentEncoder{in: text, sort: true}
 	err := w.value(&sorted, 0)
 	return Argument{given: text, Text: out.Bytes(), Key: fmt.Sprintf("%x", sha256.Sum256(sorted.Bytes()))}, err
 }
@@ -42,8 +42,8 @@ func FromJSON(text []byte) (Argument, error) {
 type Argument struct {
 	// Text is the JSON for executors, or nil if the value is in a blob.
 	Text []byte
-	// Key is the hash of Text with sorted dicts, as the Python package computes it, or "" if they are
-	// already sorted.
+	// Key is the hash of Text with sorted dicts, as the Python package computes it, or "" if they
+	// are already sorted.
 	Key string
 	// Extra has the other parts of the value: references, and from Python also a blob or a pickle.
 	Extra state.Value
@@ -58,82 +58,83 @@ func Typed(text string) Argument { return Argument{typed: &text} }
 // IsTyped reports whether the argument was made by [Typed] and is not bound yet.
 func (a Argument) IsTyped() bool { return a.typed != nil }
 
-// RunsCode tells whether reading the value can run code in Python: it has a pickle, or a fragment that Python reads with other modules.
+// RunsCode reports whether reading the value can run code in Python: it has a pickle, or a fragment
+// that Python reads with other modules.
 func (a Argument) RunsCode() bool {
 	return a.Extra.Exact != "" || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind == "fragment" && r.Format != "bytes" })
 }
 
-// wrapper walks through JSON text that is known to be valid.
-type wrapper struct {
+// argumentEncoder converts JSON that is known to be valid to the executor format.
+type argumentEncoder struct {
 	in       []byte
-	at       int
+	pos      int
 	sort     bool // whether to sort objects
-	unsorted bool // whether one was met that is not sorted
-	// files says that objects which name a file become references.
+	unsorted bool // whether an unsorted object was found
+	// files enables converting objects that name a file into references.
 	files      bool
 	references []state.Reference
 }
 
-// next returns the next non-space character.
-func (w *wrapper) next() byte {
-	for strings.IndexByte(" \t\r\n", w.in[w.at]) >= 0 {
-		w.at++
+// peek returns the next non-space character.
+func (w *argumentEncoder) peek() byte {
+	for strings.IndexByte(" \t\r\n", w.in[w.pos]) >= 0 {
+		w.pos++
 	}
-	return w.in[w.at]
+	return w.in[w.pos]
 }
 
-// take consumes and returns the next non-space character.
-func (w *wrapper) take() byte {
-	c := w.next()
-	w.at++
+// consume consumes and returns the next non-space character.
+func (w *argumentEncoder) consume() byte {
+	c := w.peek()
+	w.pos++
 	return c
 }
 
-func (w *wrapper) value(out *bytes.Buffer, depth int) error {
+func (w *argumentEncoder) value(out *bytes.Buffer, depth int) error {
 	if depth > maxDepth {
 		return errTooDeep
 	}
-	switch w.next() {
+	switch w.peek() {
 	case '{':
 		return w.object(out, depth)
 	case '[':
 		return w.array(out, depth)
 	case '"':
-		out.Write(w.text())
+		out.Write(w.rawString())
 	default:
-		start := w.at
-		for w.at < len(w.in) && strings.IndexByte(",]} \t\r\n", w.in[w.at]) < 0 {
-			w.at++
+		start := w.pos
+		for w.pos < len(w.in) && strings.IndexByte(",]} \t\r\n", w.in[w.pos]) < 0 {
+			w.pos++
 		}
-		out.Write(w.in[start:w.at])
+		out.Write(w.in[start:w.pos])
 	}
 	return nil
 }
 
-// text gives a string with its quotes, as it is written.
-func (w *wrapper) text() []byte {
-	w.next()
-	start := w.at
-	for w.at++; w.in[w.at] != '"'; w.at++ {
-		if w.in[w.at] == '\\' {
-			w.at++
+// rawString consumes a JSON string and returns it verbatim, including its quotes.
+func (w *argumentEncoder) rawString() []byte {
+	w.peek()
+	start := w.pos
+	for w.pos++; w.in[w.pos] != '"'; w.pos++ {
+		if w.in[w.pos] == '\\' {
+			w.pos++
 		}
 	}
-	w.at++
-	return w.in[start:w.at]
+	w.pos++
+	return w.in[start:w.pos]
 }
 
-func (w *wrapper) array(out *bytes.Buffer, depth int) error {
-	out.WriteByte(w.take())
-	for first := true; w.next() != ']'; first = false {
+func (w *argumentEncoder) array(out *bytes.Buffer, depth int) error {
+	out.WriteByte(w.consume())
+	for first := true; w.peek() != ']'; first = false {
 		if !first {
-			out.WriteByte(w.take()) // the comma
+			out.WriteByte(w.consume()) // the comma
 		}
 		if err := w.value(out, depth+1); err != nil {
 			return err
 		}
 	}
-	out.WriteByte(w.take())
+	out.WriteByte(w.consume())
 	return nil
 }
 
@@ -143,17 +144,17 @@ type member struct {
 	key, value []byte
 }
 
-func (w *wrapper) object(out *bytes.Buffer, depth int) error {
+func (w *argumentEncoder) object(out *bytes.Buffer, depth int) error {
 	var members []member
 	places := map[string]int{}
-	w.take() // {
-	for w.next() != '}' {
-		if w.next() == ',' {
-			w.take()
-			w.next()
+	w.consume() // {
+	for w.peek() != '}' {
+		if w.peek() == ',' {
+			w.consume()
+			w.peek()
 		}
-		key := w.text()
-		w.take() // :
+		key := w.rawString()
+		w.consume() // :
 		var value bytes.Buffer
 		if err := w.value(&value, depth+1); err != nil {
 			return err
@@ -169,7 +170,7 @@ func (w *wrapper) object(out *bytes.Buffer, depth int) error {
 		places[name] = len(members)
 		members = append(members, member{name, key, value.Bytes()})
 	}
-	w.take() // }
+	w.consume() // }
 	if w.file(out, members) {
 		return nil
 	}

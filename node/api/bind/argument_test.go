@@ -47,8 +47,8 @@ func TestWrap(t *testing.T) {
 	}
 }
 
-// The vectors that the Python package is tested with: what other programs send has the form and the key that the same
-// Argument has in a call from Python.
+// The vectors that the Python package is tested with: what other programs send has the form and the
+// key that the same Argument has in a call from Python.
 func TestVectorsFromOutside(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")

@@ -1,5 +1,5 @@
-// Package bind parses the arguments of a workflow, validates them against its parameters, and converts
-// them to the form that executors read.
+// Package bind parses the arguments of a workflow, validates them against its parameters, and
+// converts them to the form that executors read.
 package bind
 
 import (
@@ -20,7 +20,7 @@ import (
 // ApplyLimits enables the constraints in annotations. They apply only at the desk and to webhooks.
 func ApplyLimits(parameters []apitype.Parameter) {
 	for i := range parameters {
-		parameters[i].Schema = schema.Limited(parameters[i].Schema)
+		parameters[i].Schema = schema.ApplyLimits(parameters[i].Schema)
 	}
 }
 
@@ -90,7 +90,7 @@ func Arguments(target string, parameters []apitype.Parameter, given []Argument, 
 		}
 	}
 	out := given
-	for _, p := range parameters[len(given):end] { // Python applies the defaults of those behind
+	for _, p := range parameters[len(given):end] { // Python applies the defaults of trailing parameters
 		a, ok := named[p.Name]
 		switch {
 		case ok:
@@ -123,15 +123,15 @@ func parseTyped(p apitype.Parameter, typed string) (Argument, error) {
 	if p.Annotation != nil {
 		annotation = *p.Annotation
 	}
-	text, err := schema.Typed(typed, string(p.Schema), annotation)
+	text, err := schema.ParseArgument(typed, string(p.Schema), annotation)
 	if err != nil {
 		return Argument{}, err
 	}
 	return FromJSON([]byte(text))
 }
 
-// constants maps JSON literals to Python's.
-var constants = map[string]string{"null": "None", "true": "True", "false": "False"}
+// pythonConstants maps JSON literals to Python's.
+var pythonConstants = map[string]string{"null": "None", "true": "True", "false": "False"}
 
 // Signature formats the signature of a workflow in Python syntax.
 func Signature(target string, parameters []apitype.Parameter) string {
@@ -143,7 +143,7 @@ func Signature(target string, parameters []apitype.Parameter) string {
 		}
 		switch {
 		case p.Default != nil:
-			text += " = " + cmp.Or(constants[*p.Default], *p.Default)
+			text += " = " + cmp.Or(pythonConstants[*p.Default], *p.Default)
 		case p.Optional:
 			text += " = ..."
 		}

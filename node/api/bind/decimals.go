@@ -9,10 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// decimalTitle is the title that the Python package gives to the schema of a Decimal.
+// decimalTitle is the schema title that the Python package uses for a Decimal.
 const decimalTitle = "a decimal number"
 
-// quoteDecimals puts quotes around the numbers that become a Decimal. Python reads other numbers as float, which has 15 digits for sure.
+// quoteDecimals puts quotes around the numbers that become a Decimal. Python reads other numbers as
+// float, which has 15 digits for sure.
 func quoteDecimals(p apitype.Parameter, a Argument) (Argument, error) {
 	var s schemaNode
 	if a.given == nil || !strings.Contains(string(p.Schema), decimalTitle) || json.Unmarshal(p.Schema, &s) != nil {
@@ -26,7 +27,8 @@ func quoteDecimals(p apitype.Parameter, a Argument) (Argument, error) {
 	return FromJSON(append(d.out, a.given[d.copied:]...))
 }
 
-// takesAsDecimal tells whether Python makes a Decimal of a number. Of several types, a fraction is one if it can be neither a float nor a text.
+// takesAsDecimal reports whether Python converts the number to a Decimal. In a union of types, a
+// fractional number becomes a Decimal if it can be neither a float nor a string.
 func (s schemaNode) takesAsDecimal(number string) bool {
 	decimal := func(each schemaNode) bool { return each.Title == decimalTitle }
 	other := func(each schemaNode) bool { return each.Type == "number" || each.Type == "string" }
@@ -37,7 +39,7 @@ func (s schemaNode) takesAsDecimal(number string) bool {
 type decimalQuoter struct {
 	in        *json.Decoder
 	text, out []byte
-	copied    int // how much of the text is in out
+	copied    int // bytes of text already copied to out
 }
 
 func (d *decimalQuoter) value(s schemaNode) error {

@@ -14,14 +14,15 @@ func withFiles(p apitype.Parameter, a Argument) (Argument, error) {
 	if a.given == nil || !p.TakesFiles() {
 		return a, nil
 	}
-	w := wrapper{in: a.given, files: true}
+	w := argumentEncoder{in: a.given, files: true}
 	var out bytes.Buffer
 	err := w.value(&out, 0)
 	return Argument{given: a.given, Text: out.Bytes(), Extra: state.Value{References: w.references}}, err
 }
 
-// file writes a reference in place of an object that is an apitype.File, and tells whether it is one.
-func (w *wrapper) file(out *bytes.Buffer, members []member) bool {
+// file writes a reference in place of an object that is an apitype.File, and tells whether it is
+// one.
+func (w *argumentEncoder) file(out *bytes.Buffer, members []member) bool {
 	var id string
 	if !w.files || len(members) != 1 || members[0].name != "asset" || json.Unmarshal(members[0].value, &id) != nil {
 		return false

@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
-// ParseList reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a pythonValue.
+// ParseList reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a
+// pythonValue.
 func ParseList(b *fields.Object, list []apitype.Argument) (out []Argument) {
 	for i, a := range list {
 		field := "arguments." + strconv.Itoa(i)
@@ -76,8 +77,8 @@ func FromForm(p apitype.Parameter, values []string) (Argument, error) {
 	items := make([]string, len(values))
 	for i, value := range values {
 		var err error
-		if items[i], err = schema.Typed(value, string(takes.Items), ""); err != nil {
-			items[i] = render.Quoted(value) // which bind refuses if it does not fit
+		if items[i], err = schema.ParseArgument(value, string(takes.Items), ""); err != nil {
+			items[i] = render.Quoted(value) // bind refuses it if it is invalid
 		}
 	}
 	return FromJSON([]byte("[" + strings.Join(items, ",") + "]"))

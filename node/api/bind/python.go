@@ -7,12 +7,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// pythonValue is a value as documents show it, with what they leave out. The client in the Python package sends arguments in this form,
-// so that they arrive as they do between tasks. Bytes are stored as blobs before.
+// pythonValue is a value as documents show it, with what they leave out. The client in the Python
+// package sends arguments in this form, so that they arrive as they do between tasks. Bytes are
+// stored as blobs before.
 //
-// An exact form is a pickle, and so are some fragments: a client that may send them may run code on the nodes.
+// An exact form is a pickle, and so are some fragments: a client that may send them may run code on
+// the nodes.
 type pythonValue struct {
-	Data       json.RawMessage   `json:"data"`         // in the form of executors, unless it is in a blob
+	Data       json.RawMessage   `json:"data"`         // in the executor format, unless stored in a blob
 	Key        string            `json:"key"`          // of that blob
 	Size       int64             `json:"size"`         // of that blob, bytes
 	Exact      string            `json:"exact"`        // see state.Value

@@ -51,10 +51,10 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 	case len(violation.Misnamed) > 0 && object.Keys != nil:
 		return fmt.Sprintf("%s has the key %q, which has to be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
-	const most = 100
+	const maxShown = 100
 	shown := strings.TrimSpace(string(at.given))
-	if len(shown) > most {
-		shown = strings.ToValidUTF8(shown[:most], "") + "..."
+	if len(shown) > maxShown {
+		shown = strings.ToValidUTF8(shown[:maxShown], "") + "..."
 	}
 	return fmt.Sprintf("%s has to be %s, not %s", where, at.expected.describe(), shown), nil
 }
@@ -73,12 +73,13 @@ type schemaNode struct {
 	AnyOf  []schemaNode      `json:"anyOf"`
 	Items  *schemaNode       `json:"items"`
 	Each   []schemaNode      `json:"prefixItems"`
-	// Fields of an object, of which those in Required must be there. Others are the values of other fields, or false.
+	// Fields holds the properties of an object; those in Required must be present. Others is the
+	// schema of additional properties, or false.
 	Fields   map[string]schemaNode `json:"properties"`
 	Required []string              `json:"required"`
 	Others   json.RawMessage       `json:"additionalProperties"`
 	Keys     *schemaNode           `json:"propertyNames"`
-	// Limits of a number, of the length of a text, and of that of a list.
+	// Bounds on a number, a string's length and a list's length.
 	Least       json.Number `json:"minimum"`
 	Most        json.Number `json:"maximum"`
 	Above       json.Number `json:"exclusiveMinimum"`
@@ -105,7 +106,7 @@ func (s schemaNode) withoutNull() schemaNode {
 	return s
 }
 
-// field describes a field of an object, and item one of a list.
+// field returns the schema of an object's field; item does the same for a list element.
 func (s schemaNode) field(name string) (field schemaNode) {
 	field, known := s.Fields[name]
 	if !known {
@@ -141,7 +142,7 @@ func (p location) within(steps []string) (location, bool) {
 		} else {
 			return p, false
 		}
-		if p.expected.describe() == anything {
+		if p.expected.describe() == genericDescription {
 			return p, false
 		}
 	}
@@ -152,12 +153,12 @@ func (p location) within(steps []string) (location, bool) {
 func (s schemaNode) describe() string {
 	var limits []string
 	for _, l := range []struct {
-		limit json.Number
-		words string
+		limit       json.Number
+		description string
 	}{{s.Least, "at least %s"}, {s.Above, "more than %s"}, {s.Most, "at most %s"}, {s.Below, "less than %s"}, {s.Shortest, "at least %s characters"},
 		{s.Longest, "at most %s characters"}, {s.FewestItems, "at least %s items"}, {s.MostItems, "at most %s items"}} {
 		if l.limit != "" && s.Each == nil {
-			limits = append(limits, fmt.Sprintf(l.words, l.limit))
+			limits = append(limits, fmt.Sprintf(l.description, l.limit))
 		}
 	}
 	if len(limits) == 0 {
@@ -175,14 +176,14 @@ func (s schemaNode) kind() string {
 		for _, value := range s.Enum {
 			parts = append(parts, string(value))
 		}
-		return either(parts)
+		return joinWithOr(parts)
 	case s.AnyOf != nil:
 		for _, each := range s.AnyOf {
 			if words := each.describe(); !slices.Contains(parts, words) {
 				parts = append(parts, words)
 			}
 		}
-		return either(parts)
+		return joinWithOr(parts)
 	case s.Each != nil:
 		for _, each := range s.Each {
 			parts = append(parts, each.describe())
@@ -191,7 +192,7 @@ func (s schemaNode) kind() string {
 	case len(s.Fields) > 0:
 		for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
 			part := name
-			if words := s.Fields[name].describe(); words != anything {
+			if words := s.Fields[name].describe(); words != genericDescription {
 				part += ": " + words
 			}
 			if !slices.Contains(s.Required, name) {
@@ -200,24 +201,24 @@ func (s schemaNode) kind() string {
 			parts = append(parts, part)
 		}
 		return "an object with these fields: " + strings.Join(parts, "; ")
-	case s.Items != nil && s.Items.describe() != anything:
+	case s.Items != nil && s.Items.describe() != genericDescription:
 		return "a list, each item " + s.Items.describe()
 	}
 	kind, _ := s.Type.(string)
 	if words, ok := kinds[strings.TrimSpace(kind+" "+s.Format)]; ok {
 		return words
 	}
-	return anything
+	return genericDescription
 }
 
-const anything = "what its schema describes"
+const genericDescription = "what its schema describes"
 
 var kinds = map[string]string{
 	"boolean": "true or false", "integer": "a whole number", "number": "a number", "string": "text", "null": "null", "array": "a list",
 	"object": "an object", "string date": "a date like 2026-12-31", "string time": "a time like 10:00",
 }
 
-func either(parts []string) string {
+func joinWithOr(parts []string) string {
 	if len(parts) < 2 {
 		return strings.Join(parts, "")
 	}

@@ -37,7 +37,8 @@ func (c *Client) DeleteAlert(ctx context.Context, workspace, name string) error 
 	return c.change(ctx, "/api/delete_alert", apitype.DeleteAlertRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
-// TestAlert sends a notice that says that it is a test, and waits for its delivery, at most for wait.
+// TestAlert sends a notice that says that it is a test, and waits for its delivery, at most for
+// wait.
 func (c *Client) TestAlert(ctx context.Context, workspace, name string, wait time.Duration) (out Tested, err error) {
 	body := apitype.TestAlertRequest{WorkspaceID: workspace, Name: name, TimeoutMs: wait.Milliseconds()}
 	rep, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/test_alert", body: body, timeout: wait + 10*time.Second, idempotent: true, untilDone: true})

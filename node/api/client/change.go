@@ -13,8 +13,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// change sends a request that must not be executed twice. It is sent again with the same request id (a new ULID, unless the body has
-// one) until it is answered or the context ends.
+// change sends a request that must not be executed twice. It is sent again with the same request id
+// (a new ULID, unless the body has one) until it is answered or the context ends.
 func (c *Client) change(ctx context.Context, path string, req, out any) error {
 	return c.changeBy(ctx, call{path: path, idempotent: true, untilDone: true}, req, out)
 }
@@ -33,7 +33,8 @@ func (c *Client) changeBy(ctx context.Context, cl call, req, out any) error {
 	cl.body = body
 	err = c.post(ctx, cl, out)
 	if at, ok := logTime(err); ok && !given && time.Since(began) < time.Minute {
-		// The id was fresh, so the clocks differ: it was not executed, and is made once more from the mesh's time.
+		// The id was fresh, so the clocks differ: it was not executed, and is made once more from
+		// the mesh's time.
 		body["requestId"] = ulid.MustNew(at, rand.Reader).String()
 		err = c.post(ctx, cl, out)
 	}
@@ -66,8 +67,8 @@ func (c *Client) post(ctx context.Context, cl call, out any) error {
 	return nil
 }
 
-// merged is a request that consists of several objects, such as a request type and the options that a
-// caller passes by name. Later fields replace earlier ones.
+// merged is a request that consists of several objects, such as a request type and the options that
+// a caller passes by name. Later fields replace earlier ones.
 type merged []any
 
 // fieldsOf returns the JSON fields of a request.

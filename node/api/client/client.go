@@ -21,13 +21,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
-// APIVersion is the generation of the interface that this client speaks; a node of another one refuses it.
+// APIVersion is the generation of the interface that this client speaks; a node of another one
+// refuses it.
 const APIVersion = compat.APIVersion
 
 const (
 	firstBackoff = 50 * time.Millisecond
 	lastBackoff  = time.Second
-	// SilentAfter is how long an answer may take before the caller hears of it. Without a quorum it may take that long.
+	// SilentAfter is how long an answer may take before the caller hears of it. Without a quorum it
+	// may take that long.
 	SilentAfter = 4 * time.Second
 	// readAttempts bounds the retries of reads; a submission has no bound but its context.
 	readAttempts = 3
@@ -52,11 +54,13 @@ type Client struct {
 	// costs one attempt and not the whole call. Zero means 15 s.
 	AttemptTimeout time.Duration
 
-	// DialPatience is how long a call keeps dialling a node that it has not reached once (with a Mesh: while none was ever reached);
-	// after that it fails. Zero means as long as the context allows (submissions) or a few attempts (reads).
+	// DialPatience is how long a call keeps dialling a node that it has not reached once (with a
+	// Mesh: while none was ever reached); after that it fails. Zero means as long as the context
+	// allows (submissions) or a few attempts (reads).
 	DialPatience time.Duration
 
-	// Patience is for how long reads and streams go on while no node answers, once one has. Zero means a few attempts.
+	// Patience is for how long reads and streams go on while no node answers, once one has. Zero
+	// means a few attempts.
 	Patience time.Duration
 
 	// Stale makes reads take the node's own copy without asking the leader.
@@ -75,8 +79,8 @@ type Client struct {
 }
 
 // Transport returns a transport that resolves "localhost" and "*.localhost" to loopback by itself,
-// as the project is chosen by sub-domain and not every system resolves those names. It uses the proxy that the environment names, but not for
-// private addresses.
+// as the project is chosen by sub-domain and not every system resolves those names. It uses the
+// proxy that the environment names, but not for private addresses.
 func Transport() *http.Transport {
 	d := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
 	return &http.Transport{
@@ -101,7 +105,8 @@ func Transport() *http.Transport {
 	}
 }
 
-// TransportFor is Transport for a client with a token. If that is one of a mesh, it tells which servers to trust.
+// TransportFor is Transport for a client with a token. If that is one of a mesh, it tells which
+// servers to trust.
 func TransportFor(token string) *http.Transport {
 	t := Transport()
 	if parsed, err := trust.ParseToken(trust.APIPrefix, token); err == nil {
@@ -119,13 +124,13 @@ func (c *Client) At(address string) *Client {
 	return &other
 }
 
-// IsLoopback says whether a name or address means this machine.
+// IsLoopback reports whether a name or address means this machine.
 func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return IsLocalhost(host) || ip != nil && ip.IsLoopback()
 }
 
-// IsLocalhost says whether a name means this machine, whatever the system's resolver says.
+// IsLocalhost reports whether a name means this machine, whatever the system's resolver says.
 func IsLocalhost(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	return host == "localhost" || strings.HasSuffix(host, ".localhost")
@@ -144,7 +149,8 @@ type call struct {
 	risky        bool              // it may have ended a node that did not answer it: not sent again then
 }
 
-// LostError says that a node ended, or that the connection broke, before it answered a call that is not sent again.
+// LostError says that a node ended, or that the connection broke, before it answered a call that is
+// not sent again.
 type LostError struct {
 	Node string // base URL
 	Err  error
@@ -163,7 +169,8 @@ type reply struct {
 	body   []byte
 }
 
-// withRetries sends a call until a node answers or the call may not be repeated. A refusal is an *Error.
+// withRetries sends a call until a node answers or the call may not be repeated. A refusal is an
+// *Error.
 func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	payload, err := encodeBody(cl.body)
 	if err != nil {
@@ -213,7 +220,7 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	}
 }
 
-// again says whether a call that failed with err is sent once more.
+// again reports whether a call that failed with err is sent once more.
 func (c *Client) again(cl call, err error, attempt int, reached bool, spent time.Duration) bool {
 	if !cl.idempotent {
 		return false
@@ -238,7 +245,7 @@ func (c *Client) again(cl call, err error, attempt int, reached bool, spent time
 	return cl.untilDone || attempt < readAttempts || c.patient(spent)
 }
 
-// patient says whether a mesh that has answered before is given more time.
+// patient reports whether a mesh that has answered before is given more time.
 func (c *Client) patient(spent time.Duration) bool { return c.Mesh.wasReached() && spent < c.Patience }
 
 func backoff(attempt int, err error) time.Duration {

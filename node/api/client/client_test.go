@@ -115,7 +115,8 @@ func TestSubmitEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// TestSubmitTellsTheRefusal: a context that ends in the middle of an attempt does not hide what the node said.
+// TestSubmitTellsTheRefusal: a context that ends in the middle of an attempt does not hide what the
+// node said.
 func TestSubmitTellsTheRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {

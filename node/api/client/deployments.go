@@ -14,11 +14,13 @@ type Deploy struct {
 	Modules []string `json:"modules"` // to import
 	// Expects is the current version that the deployer has seen, 0 for none.
 	Expects int `json:"expects"`
-	// Environment is a JSON object that says how the Python environment is made; nil = it is that of each node.
+	// Environment is a JSON object that says how the Python environment is made; nil = it is that
+	// of each node.
 	Environment json.RawMessage `json:"environment,omitempty"`
 	// Replace takes modules over that another deployment or a node by itself serves.
 	Replace bool `json:"replace,omitempty"`
-	// Script says that the code was sent only to be run: its schedules do not start, and it may be removed when others need room.
+	// Script says that the code was sent only to be run: its schedules do not start, and it may be
+	// removed when others need room.
 	Script bool `json:"script,omitempty"`
 	// Repair says that 'coflux fix' has made the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
@@ -47,7 +49,8 @@ const (
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
 )
 
-// Deploy makes a new version the current one, after a node has imported it. That may take as long as the import.
+// Deploy makes a new version the current one, after a node has imported it. That may take as long
+// as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, RenameOptions: d.Renames.options()}
@@ -55,7 +58,8 @@ func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out De
 	return out, err
 }
 
-// trying is a call for which a node imports code. It may take as long as the import. If the node ends meanwhile, no other node is asked: the code may be why.
+// trying is a call for which a node imports code. It may take as long as the import. If the node
+// ends meanwhile, no other node is asked: the code may be why.
 func trying(path string) call {
 	return call{path: path, timeout: -1, idempotent: true, untilDone: true, risky: true}
 }
@@ -72,7 +76,8 @@ func (c *Client) RollbackWith(ctx context.Context, workspace, name string, versi
 	return out, err
 }
 
-// RemoveDeployment removes a deployment with all its versions. It is refused while unfinished executions need it.
+// RemoveDeployment removes a deployment with all its versions. It is refused while unfinished
+// executions need it.
 func (c *Client) RemoveDeployment(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/remove_deployment", apitype.RemoveDeploymentRequest{WorkspaceID: workspace, Name: name}, nil)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// Mesh is which nodes a client may call. The first is called until it does not answer, or cannot do what another one may: then it is
-// the next one's turn. Clients may share a Mesh.
+// Mesh is which nodes a client may call. The first is called until it does not answer, or cannot do
+// what another one may: then it is the next one's turn. Clients may share a Mesh.
 type Mesh struct {
 	mu      sync.Mutex // guards the rest
 	nodes   []string   // base URLs
@@ -55,7 +55,8 @@ func (m *Mesh) wasReached() bool {
 	return m.reached
 }
 
-// leave makes it another node's turn, unless that has happened already. It says how many nodes there are.
+// leave makes it another node's turn, unless that has happened already. It says how many nodes
+// there are.
 func (m *Mesh) leave(node string) int {
 	if m == nil {
 		return 1
@@ -68,7 +69,8 @@ func (m *Mesh) leave(node string) int {
 	return len(m.nodes)
 }
 
-// subdomain is the project that Base names, for the nodes that have other names; "" if Project names it, or nothing does.
+// subdomain is the project that Base names, for the nodes that have other names; "" if Project
+// names it, or nothing does.
 func (c *Client) subdomain(node string) string {
 	at, err := url.Parse(c.Base)
 	if err != nil || c.Project != "" || node == c.Base {
@@ -81,13 +83,13 @@ func (c *Client) subdomain(node string) string {
 	return project
 }
 
-// elsewhere tells whether another node may do better.
+// elsewhere reports whether another node may do better.
 func elsewhere(ctx context.Context, err error) bool {
 	var refused *Error
 	if errors.As(err, &refused) {
 		switch refused.Status {
 		case http.StatusServiceUnavailable:
-			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // which are the same for every node
+			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // which are the same forevery node
 		case http.StatusBadGateway, http.StatusGatewayTimeout, http.StatusInsufficientStorage, http.StatusMisdirectedRequest:
 			return true
 		}
@@ -96,8 +98,8 @@ func elsewhere(ctx context.Context, err error) bool {
 	return ctx.Err() == nil
 }
 
-// Learn asks the node for the others, once. It does nothing for a client without a Mesh. With HTTPS it needs a token, which says whom to
-// trust: otherwise only the given addresses are safe.
+// Learn asks the node for the others, once. It does nothing for a client without a Mesh. With HTTPS
+// it needs a token, which says whom to trust: otherwise only the given addresses are safe.
 func (c *Client) Learn(ctx context.Context) {
 	if c.Mesh == nil || strings.HasPrefix(c.Base, "https:") && !strings.HasPrefix(c.Token, trust.APIPrefix) || !c.Mesh.begin() {
 		return
@@ -115,7 +117,8 @@ func (c *Client) Learn(ctx context.Context) {
 	}
 }
 
-// Addresses asks for the base URLs of the nodes: first that of the node that has answered, and last those of nodes that are not alive.
+// Addresses asks for the base URLs of the nodes: first that of the node that has answered, and last
+// those of nodes that are not alive.
 func (c *Client) Addresses(ctx context.Context) ([]string, error) {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
@@ -144,7 +147,7 @@ func (c *Client) Answered() string {
 	return c.node()
 }
 
-// begin tells whether this is the first question.
+// begin reports whether this is the first question.
 func (m *Mesh) begin() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

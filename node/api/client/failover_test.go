@@ -17,7 +17,8 @@ import (
 const threeNodes = `{"nodes":[{"http":"a:1","state":"alive","self":true},{"http":"b:1","state":"alive"},{"http":"c:1","state":"alive"},
 	{"http":"d:1","state":"gone"},{"http":"e:1","state":"alive","role":"other mesh"},{"http":"","state":"alive"}]}`
 
-// One node of the three answers a submission, whatever is wrong with the others. It always has the same request id.
+// One node of the three answers a submission, whatever is wrong with the others. It always has the
+// same request id.
 func TestAnotherNodeIsAsked(t *testing.T) {
 	for name, answers := range map[string]func(r *http.Request) (*http.Response, error){
 		"dead":      func(*http.Request) (*http.Response, error) { return nil, errRefused },
@@ -136,7 +137,7 @@ func TestAMeshThatAnswersLater(t *testing.T) {
 	})
 }
 
-// Reads and streams wait for a mesh that has answered before, but not for ever.
+// Reads and streams wait for a mesh that has answered before, but not forever.
 func TestPatience(t *testing.T) {
 	for _, tt := range []struct {
 		away time.Duration

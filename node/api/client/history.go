@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// HistoryChange says what is to hold from now on: fields that are nil stay. Without a workspace it is the mesh's, ArchiveAfterMs in any
-// case.
+// HistoryChange says what is to hold from now on: fields that are nil stay. Without a workspace it
+// is the mesh's, ArchiveAfterMs in any case.
 type HistoryChange struct {
 	Workspace, Workflow                         string // id; module/target
 	ArchiveAfterMs, KeepMs, KeepRuns, KeepBytes *int64

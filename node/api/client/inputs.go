@@ -18,8 +18,8 @@ func (c *Client) Input(ctx context.Context, id string) (Document[Input], error) 
 	return readCall[Input](ctx, c, call{method: http.MethodPost, path: "/api/get_input", body: apitype.GetInputRequest{InputID: id}, idempotent: true}, nil)
 }
 
-// RespondInput answers an input with a JSON text. This and DismissInput are repeated as a submission is, until they are
-// answered or the context ends.
+// RespondInput answers an input with a JSON text. This and DismissInput are repeated as a
+// submission is, until they are answered or the context ends.
 func (c *Client) RespondInput(ctx context.Context, id string, value json.RawMessage) error {
 	return c.change(ctx, "/api/respond_input", apitype.RespondInputRequest{InputID: id, Value: value}, nil)
 }

@@ -22,7 +22,7 @@ func (c *Client) Issuers(ctx context.Context) (Document[[]Issuer], error) {
 	return read[[]Issuer](ctx, c, topic("issuers"), nil)
 }
 
-// AddIssuer gives the users of a provider access.
+// AddIssuer returns the users of a provider access.
 func (c *Client) AddIssuer(ctx context.Context, i NewIssuer) error {
 	return c.post(ctx, call{path: "/api/add_issuer", body: apitype.AddIssuerRequest(i)}, nil)
 }

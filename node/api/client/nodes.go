@@ -21,7 +21,8 @@ func (c *Client) LoseNode(ctx context.Context, node string) error {
 	return c.change(ctx, "/api/lose_node", apitype.LoseNodeRequest{Node: node}, nil)
 }
 
-// DrainNode keeps new work away from a node or worker, named by its id or name. With back, it takes work again.
+// DrainNode keeps new work away from a node or worker, named by its id or name. With back, it takes
+// work again.
 func (c *Client) DrainNode(ctx context.Context, node string, back bool) error {
 	return c.change(ctx, "/api/drain_node", apitype.DrainNodeRequest{Node: node, Back: back}, nil)
 }
@@ -46,7 +47,8 @@ func (c *Client) Resume(ctx context.Context) error {
 	return c.change(ctx, "/api/resume", struct{}{}, nil)
 }
 
-// RemoveNode begins the removal of a node, named by its id or name. destroyed states that its data is lost.
+// RemoveNode begins the removal of a node, named by its id or name. destroyed states that its data
+// is lost.
 func (c *Client) RemoveNode(ctx context.Context, node string, destroyed bool) (Document[Removal], error) {
 	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Destroyed: destroyed})
 }

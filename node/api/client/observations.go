@@ -15,8 +15,8 @@ func (c *Client) StepObservations(ctx context.Context, workspace, run, step stri
 type RerunOptions struct {
 	// SameVersion uses the version of deployed code that the latest attempt had.
 	SameVersion bool
-	// KeepFailures says whether failures that a durable workflow has handled stay failures. If it is
-	// nil, they stay only in a strict run.
+	// KeepFailures says whether failures that a durable workflow has handled stay failures. If it
+	// is nil, they stay only in a strict run.
 	KeepFailures *bool
 }
 

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// proxyFor chooses the proxy of requests as the environment says (HTTP_PROXY, HTTPS_PROXY, NO_PROXY). Private addresses are reached
-// without one, because a proxy leads out of the network that they belong to.
+// proxyFor chooses the proxy of requests as the environment says (HTTP_PROXY, HTTPS_PROXY,
+// NO_PROXY). Private addresses are reached without one, because a proxy leads out of the network
+// that they belong to.
 func proxyFor(env *httpproxy.Config) func(*http.Request) (*url.URL, error) {
 	choose := env.ProxyFunc()
 	return func(req *http.Request) (*url.URL, error) {
@@ -24,7 +25,8 @@ func proxyFor(env *httpproxy.Config) func(*http.Request) (*url.URL, error) {
 // sharedSpace is used like private addresses, by VPNs for example.
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 
-// isPrivate tells whether a host is this machine, or an address that means something in its own network only.
+// isPrivate reports whether a host is this machine, or an address that means something in its own
+// network only.
 func isPrivate(host string) bool {
 	if IsLocalhost(host) {
 		return true
@@ -34,7 +36,8 @@ func isPrivate(host string) bool {
 	return err == nil && (ip.IsPrivate() || ip.IsLoopback() || ip.IsLinkLocalUnicast() || sharedSpace.Contains(ip))
 }
 
-// throughProxy says which proxy a failed request went through, and how to do without it; "" if it needed none.
+// throughProxy says which proxy a failed request went through, and how to do without it; "" if it
+// needed none.
 func throughProxy(transport http.RoundTripper, req *http.Request) string {
 	t, ok := transport.(*http.Transport)
 	if !ok || t.Proxy == nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// CodeWouldRepeat refuses a repair that would run steps again which have succeeded. The message names them.
+// CodeWouldRepeat refuses a repair that would run steps again which have succeeded. The message
+// names them.
 const CodeWouldRepeat = "would_repeat"
 
 // RepairStep mends a step, and lets its callers go on. It is repeated as a submission is.

@@ -29,8 +29,8 @@ type SubmitRequest struct {
 	RequestID      string // empty = a new ULID
 }
 
-// Submit starts a run. It is sent again with the same request id until it is answered or the context
-// ends, so that a lost connection or a lost leader never starts the run twice.
+// Submit starts a run. It is sent again with the same request id until it is answered or the
+// context ends, so that a lost connection or a lost leader never starts the run twice.
 func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error) {
 	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey}
 	req.RequestID = r.RequestID
@@ -63,12 +63,14 @@ func newArguments(kind string, texts []string, byName map[string]string) (positi
 	return positional, named
 }
 
-// RerunStep runs a step once more, in its own workspace or one that inherits from it. It is repeated as a submission is.
+// RerunStep runs a step once more, in its own workspace or one that inherits from it. It is
+// repeated as a submission is.
 func (c *Client) RerunStep(ctx context.Context, workspace, step string) (out Rerun, err error) {
 	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step}, &out)
 }
 
-// RerunSameVersion is RerunStep with the version of deployed code that the latest attempt had, instead of the current one.
+// RerunSameVersion is RerunStep with the version of deployed code that the latest attempt had,
+// instead of the current one.
 func (c *Client) RerunSameVersion(ctx context.Context, workspace, step string) (out Rerun, err error) {
 	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: true}, &out)
 }
@@ -97,8 +99,8 @@ type RunQuery struct {
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
 	page, err := read[RunPage](ctx, c, "/api/runs", query.values(workspace))
-	// Package compat cannot see that a 9a33083f node has forwarded the request to an older one. That
-	// node lists all runs, and the caller may be about to cancel them.
+	// Package compat cannot see that a 9a33083f node has forwarded the request to an older one.
+	// That node lists all runs, and the caller may be about to cancel them.
 	if err == nil && query.Search != "" && !page.Value.Searched {
 		err = errors.New("the node runs an older version, which cannot search for words: upgrade it, or ask another one")
 	}

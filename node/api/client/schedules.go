@@ -13,14 +13,14 @@ func (c *Client) Schedules(ctx context.Context, workspace string) (Document[map[
 	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), nil)
 }
 
-// Schedule reads one schedule, with the status of all its runs. The document has no schedule if there is none with this name; nodes of earlier builds
-// list all.
+// Schedule reads one schedule, with the status of all its runs. The document has no schedule if
+// there is none with this name; nodes of earlier builds list all.
 func (c *Client) Schedule(ctx context.Context, workspace, name string) (Document[map[string]Schedule], error) {
 	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), url.Values{"name": {name}})
 }
 
-// ScheduleRequest makes or changes a schedule. Options are passed through as they are: cron, every, timezone and so on with their names in the
-// interface.
+// ScheduleRequest makes or changes a schedule. Options are passed through as they are: cron, every,
+// timezone and so on with their names in the interface.
 type ScheduleRequest struct {
 	WorkspaceID, Name string
 	Module, Target    string            // when it is made

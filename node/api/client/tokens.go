@@ -19,7 +19,8 @@ func (c *Client) Tokens(ctx context.Context) (Document[map[string]Token], error)
 	return read[map[string]Token](ctx, c, topic("tokens"), nil)
 }
 
-// CreateToken returns the text of a new token and its id. It is sent once: the text of one whose reply is lost cannot be had again.
+// CreateToken returns the text of a new token and its id. It is sent once: the text of one whose
+// reply is lost cannot be had again.
 func (c *Client) CreateToken(ctx context.Context, t NewToken) (text, id string, err error) {
 	var out apitype.CreateTokenResponse
 	err = c.post(ctx, call{path: "/api/create_token", body: apitype.CreateTokenRequest(t)}, &out)

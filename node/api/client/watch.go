@@ -22,8 +22,8 @@ const streamSilence = 45 * time.Second
 // ErrStop, returned by a callback, ends a stream without error.
 var ErrStop = errors.New("stop the stream")
 
-// WatchRun calls f with the run document and then with each change. It returns when f does not return
-// nil, when the context ends, or when the node refuses; a broken connection is opened again.
+// WatchRun calls f with the run document and then with each change. It returns when f does not
+// return nil, when the context ends, or when the node refuses; a broken connection is opened again.
 func (c *Client) WatchRun(ctx context.Context, workspace, run string, f func(RunEvent) error) error {
 	path := topic("workspaces", workspace, "runs", run)
 	return c.follow(ctx, path, func(data []byte) error {
@@ -46,7 +46,8 @@ type LogQuery struct {
 	Grep       string   // regular expression (RE2) that lines match, or empty
 	Last       int      // only the newest so many, at most 1000; 0 = the first
 	Before     string   // with Last: LogPage.Earlier of the page behind them
-	// Patience is how long a search may take before it answers with More. Without it, a search that takes too long is refused.
+	// Patience is how long a search may take before it answers with More. Without it, a search that
+	// takes too long is refused.
 	Patience time.Duration
 }
 
@@ -87,8 +88,9 @@ func (c *Client) Logs(ctx context.Context, q LogQuery) (Document[LogPage], error
 	return read[LogPage](ctx, c, q.path(), nil)
 }
 
-// FollowLogs calls f with the entries that exist and then with those that arrive, in pages whose Cursor asks for what comes behind
-// them. It begins behind q.After, and after a broken connection behind the last page.
+// FollowLogs calls f with the entries that exist and then with those that arrive, in pages whose
+// Cursor asks for what comes behind them. It begins behind q.After, and after a broken connection
+// behind the last page.
 func (c *Client) FollowLogs(ctx context.Context, q LogQuery, f func(LogPage) error) error {
 	cursor := q.After
 	q.After = ""
@@ -115,7 +117,8 @@ func (c *Client) follow(ctx context.Context, path string, f func([]byte) error) 
 	return c.followFrom(ctx, func() string { return path }, func(e event) error { return f(e.data) })
 }
 
-// followFrom reads an event stream and opens it again when it breaks, each time at the path that it is given then.
+// followFrom reads an event stream and opens it again when it breaks, each time at the path that it
+// is given then.
 func (c *Client) followFrom(ctx context.Context, path func() string, f func(event) error) error {
 	failures, since := 0, time.Time{}
 	for {

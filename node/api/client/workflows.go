@@ -14,8 +14,8 @@ func (c *Client) Manifests(ctx context.Context, workspace string) (Document[map[
 	return read[map[string]map[string]Definition](ctx, c, topic("workspaces", workspace, "manifests"), nil)
 }
 
-// RegisterManifests makes known which workflows modules have: module -> name -> definition. Modules that are not named stay
-// as they are. It is repeated as a submission is.
+// RegisterManifests makes known which workflows modules have: module -> name -> definition. Modules
+// that are not named stay as they are. It is repeated as a submission is.
 func (c *Client) RegisterManifests(ctx context.Context, workspace string, modules map[string]map[string]Definition) error {
 	return c.change(ctx, "/api/register_manifests", apitype.RegisterManifestsRequest{WorkspaceID: workspace, Manifests: modules}, nil)
 }

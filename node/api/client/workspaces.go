@@ -11,8 +11,9 @@ func (c *Client) Workspaces(ctx context.Context) (Document[map[string]Workspace]
 	return read[map[string]Workspace](ctx, c, topic("workspaces"), nil)
 }
 
-// CreateWorkspace creates a workspace, based on the one with the id base if that is not empty, and returns its id. This
-// and the other changes are repeated as a submission is, until they are answered or the context ends.
+// CreateWorkspace creates a workspace, based on the one with the id base if that is not empty, and
+// returns its id. This and the other changes are repeated as a submission is, until they are
+// answered or the context ends.
 func (c *Client) CreateWorkspace(ctx context.Context, name, base string) (string, error) {
 	var out apitype.IDResponse
 	err := c.change(ctx, "/api/create_workspace", apitype.CreateWorkspaceRequest{Name: name, BaseID: base}, &out)
@@ -44,7 +45,7 @@ func (c *Client) ResumeWorkspace(ctx context.Context, id string) error {
 	return c.change(ctx, "/api/resume_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }
 
-// ArchiveWorkspace ends a workspace for ever.
+// ArchiveWorkspace ends a workspace forever.
 func (c *Client) ArchiveWorkspace(ctx context.Context, id string) error {
 	return c.change(ctx, "/api/archive_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }

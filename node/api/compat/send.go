@@ -43,7 +43,7 @@ type exchange struct {
 	prefix string
 	req    *http.Request
 	body   []byte  // nil if the request has none, or streams it
-	fields []Field // that the node must support
+	fields []Field // fields that the node must support
 }
 
 // negotiate sends the request with its requirements, and handles a node that cannot check them.

@@ -42,7 +42,7 @@ func FuzzTokens(f *testing.F) {
 	f.Add(parts[0] + ".e30." + parts[2])
 	f.Fuzz(func(t *testing.T, text string) {
 		issuer := IssuerOf(text)
-		if claims, err := keys.Verify(t.Context(), issuer, text); Is(text) && err == nil && (claims.Text("sub") != "ann" || issuer != "https://login.example.com") {
+		if claims, err := keys.Verify(t.Context(), issuer, text); IsJWT(text) && err == nil && (claims.Text("sub") != "ann" || issuer != "https://login.example.com") {
 			t.Errorf("%q is taken: %v", text, claims)
 		}
 	})

@@ -20,39 +20,41 @@ import (
 )
 
 const (
-	// keptFor is how long the answer of a provider is used. Then the provider is asked again, so that keys which it has withdrawn end.
-	keptFor = time.Hour
-	// askedEvery is the shortest time between two requests to a provider. Without it, any client could cause requests by sending tokens with unknown
-	// keys.
-	askedEvery = 30 * time.Second
-	// askTime is how long a provider may take to answer.
-	askTime = 10 * time.Second
-	// maxAnswer bounds an answer, in bytes.
-	maxAnswer = 1 << 20
+	// cacheTTL is how long a provider's response is used. The provider is then queried again, so
+	// that revoked keys expire.
+	cacheTTL = time.Hour
+	// minFetchInterval is the minimum time between two requests to a provider. Without it, any
+	// client could trigger requests by sending tokens with unknown keys.
+	minFetchInterval = 30 * time.Second
+	// fetchTimeout is how long a provider may take to respond.
+	fetchTimeout = 10 * time.Second
+	// maxResponseSize is the maximum size of a response, in bytes.
+	maxResponseSize = 1 << 20
 )
 
-// Providers asks providers for their keys and addresses.
+// Providers fetches and caches the keys and endpoints of providers.
 type Providers struct {
 	ctx    context.Context
 	client *http.Client
 
-	mu      sync.Mutex // guards answers
-	answers map[string]*answer
+	mu    sync.Mutex // guards cache
+	cache map[string]*discovery
 }
 
-// answer is the answer of a provider. All fields but at may be read once done is closed.
-type answer struct {
+// discovery is the result of querying a provider. All fields except at may be read once done is
+// closed.
+type discovery struct {
 	at   time.Time
 	done chan struct{}
-	// about is nil for an issuer that publishes nothing but its keys.
-	about *oidc.Provider
-	keys  Keys
-	err   error
-	kept  bool // guarded by mu: the mesh has the keys
+	// provider is nil for an issuer that publishes only its keys.
+	provider *oidc.Provider
+	keys     Keys
+	err      error
+	stored   bool // guarded by mu: the mesh has the keys
 }
 
-// failed tells whether the provider did not answer.
-func (a *answer) failed() bool {
+// failed reports whether the query has finished with an error.
+func (a *discovery) failed() bool {
 	select {
 	case <-a.done:
 		return a.err != nil
@@ -61,19 +63,20 @@ func (a *answer) failed() bool {
 	}
 }
 
-// New makes a Providers that sends no more requests once ctx ends.
+// New returns a Providers that stops sending requests once ctx is done.
 func New(ctx context.Context) *Providers {
-	return &Providers{ctx: ctx, answers: map[string]*answer{}, client: &http.Client{
-		Timeout: askTime, Transport: careful{http.DefaultTransport},
+	return &Providers{ctx: ctx, cache: map[string]*discovery{}, client: &http.Client{
+		Timeout: fetchTimeout, Transport: safeTransport{http.DefaultTransport},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
 
-// careful sends no request over an unencrypted connection to another machine, and reads no endless answer. If a provider is out of order, it returns an
-// error, so that this is not taken for an empty answer.
-type careful struct{ http.RoundTripper }
+// safeTransport refuses unencrypted requests to other machines and limits the size of responses. It
+// returns an error if a provider is unavailable, so that this is not mistaken for an empty
+// response.
+type safeTransport struct{ http.RoundTripper }
 
-func (c careful) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c safeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := CheckURL(r.URL.String()); err != nil {
 		return nil, err
 	}
@@ -84,11 +87,11 @@ func (c careful) RoundTrip(r *http.Request) (*http.Response, error) {
 	if res.StatusCode >= http.StatusInternalServerError || res.StatusCode == http.StatusTooManyRequests {
 		return nil, errors.Join(fmt.Errorf("%s answers %s", r.URL.Redacted(), res.Status), res.Body.Close())
 	}
-	res.Body = http.MaxBytesReader(nil, res.Body, maxAnswer)
+	res.Body = http.MaxBytesReader(nil, res.Body, maxResponseSize)
 	return res, nil
 }
 
-// CheckURL returns an error if the address of a provider cannot be used.
+// CheckURL returns an error if a provider's URL is invalid or insecure.
 func CheckURL(text string) error {
 	at, err := url.Parse(text)
 	if err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http" || at.User != nil || at.Fragment != "" {
@@ -100,49 +103,50 @@ func CheckURL(text string) error {
 	return nil
 }
 
-// Due tells whether it is time to ask a provider again.
+// Due reports whether it is time to query a provider again.
 func (p *Providers) Due(issuer string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last := p.answers[issuer]
-	return last == nil || time.Since(last.at) > keptFor
+	last := p.cache[issuer]
+	return last == nil || time.Since(last.at) > cacheTTL
 }
 
-// Keys gives the present keys of an issuer. It is asked at most once in askedEvery.
+// Keys returns an issuer's current keys. It queries the issuer at most once per minFetchInterval.
 func (p *Providers) Keys(ctx context.Context, issuer string) (Keys, error) {
-	a, err := p.ask(ctx, issuer, askedEvery)
+	a, err := p.discover(ctx, issuer, minFetchInterval)
 	if err != nil {
 		return nil, err
 	}
 	return a.keys, a.err
 }
 
-// News is Keys, but gives none after Kept before the issuer is asked again: other nodes may know newer ones meanwhile.
-func (p *Providers) News(ctx context.Context, issuer string) (Keys, error) {
+// UnstoredKeys is like Keys, but after MarkStored it returns no keys until the issuer is queried
+// again, because other nodes may have newer ones by then.
+func (p *Providers) UnstoredKeys(ctx context.Context, issuer string) (Keys, error) {
 	keys, err := p.Keys(ctx, issuer)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.answers[issuer].kept {
+	if p.cache[issuer].stored {
 		return nil, nil
 	}
 	return keys, err
 }
 
-// Kept says that the mesh has the keys that the issuer has given last.
-func (p *Providers) Kept(issuer string) {
+// MarkStored records that the mesh has stored the keys last fetched from the issuer.
+func (p *Providers) MarkStored(issuer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if a := p.answers[issuer]; a != nil {
-		a.kept = true
+	if a := p.cache[issuer]; a != nil {
+		a.stored = true
 	}
 }
 
-func (p *Providers) ask(ctx context.Context, issuer string, every time.Duration) (*answer, error) {
+func (p *Providers) discover(ctx context.Context, issuer string, maxAge time.Duration) (*discovery, error) {
 	p.mu.Lock()
-	a := p.answers[issuer]
-	if a == nil || time.Since(a.at) > every || a.failed() && time.Since(a.at) > askedEvery {
-		a = &answer{at: time.Now(), done: make(chan struct{})}
-		p.answers[issuer] = a
+	a := p.cache[issuer]
+	if a == nil || time.Since(a.at) > maxAge || a.failed() && time.Since(a.at) > minFetchInterval {
+		a = &discovery{at: time.Now(), done: make(chan struct{})}
+		p.cache[issuer] = a
 		go p.fetch(issuer, a)
 	}
 	p.mu.Unlock()
@@ -154,35 +158,35 @@ func (p *Providers) ask(ctx context.Context, issuer string, every time.Duration)
 	}
 }
 
-// fetch reads the addresses and the keys that an issuer publishes.
-func (p *Providers) fetch(issuer string, a *answer) {
+// fetch reads the endpoints and keys that an issuer publishes.
+func (p *Providers) fetch(issuer string, a *discovery) {
 	defer close(a.done)
-	ctx, cancel := context.WithTimeout(oidc.ClientContext(p.ctx, p.client), askTime)
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(p.ctx, p.client), fetchTimeout)
 	defer cancel()
-	var places struct {
+	var endpoints struct {
 		Keys string `json:"jwks_uri"`
 	}
-	about, missing := oidc.NewProvider(ctx, issuer)
+	provider, discoveryErr := oidc.NewProvider(ctx, issuer)
 	var other *oidc.IssuerMismatchError
 	var unanswered *url.Error
 	switch {
-	case missing == nil:
-		if a.err = about.Claims(&places); a.err != nil {
+	case discoveryErr == nil:
+		if a.err = provider.Claims(&endpoints); a.err != nil {
 			return
 		}
-		a.about = about
-	case errors.As(missing, &other) && other.Discovered != "": // its tokens have that name
+		a.provider = provider
+	case errors.As(discoveryErr, &other) && other.Discovered != "": // its tokens carry that name
 		a.err = fmt.Errorf("%s calls itself %s: use exactly that address", issuer, other.Discovered)
 		return
-	case errors.As(missing, &unanswered):
+	case errors.As(discoveryErr, &unanswered):
 		a.err = fmt.Errorf("%s does not say where its keys are: %w", issuer, unanswered.Err)
 		return
-	default: // it publishes its keys at least, if it is an issuer
-		places.Keys = strings.TrimSuffix(issuer, "/") + "/.well-known/jwks.json"
+	default: // an issuer publishes at least its keys
+		endpoints.Keys = strings.TrimSuffix(issuer, "/") + "/.well-known/jwks.json"
 	}
-	a.keys, a.err = p.read(ctx, places.Keys)
-	if a.err != nil && missing != nil {
-		text, _, _ := strings.Cut(strings.TrimPrefix(missing.Error(), "oidc: "), "\n")
+	a.keys, a.err = p.read(ctx, endpoints.Keys)
+	if a.err != nil && discoveryErr != nil {
+		text, _, _ := strings.Cut(strings.TrimPrefix(discoveryErr.Error(), "oidc: "), "\n")
 		a.err = fmt.Errorf("%s does not say where its keys are: %.200s", issuer, text)
 	}
 }
@@ -211,17 +215,18 @@ func (p *Providers) read(ctx context.Context, from string) (Keys, error) {
 	return keys, nil
 }
 
-// Login is one person's way to a provider and back (authorization code with PKCE).
+// Login is one user's login at a provider (authorization code flow with PKCE).
 type Login struct {
 	Issuer, ClientID, ClientSecret string
-	// Return is the address to which the provider sends the browser back.
+	// Return is the URL to which the provider redirects the browser.
 	Return string
-	// Secret is known to the browser and the node alone. All that the provider has to repeat follows from it.
+	// Secret is shared only by the browser and the node. All values that the provider must echo are
+	// derived from it.
 	Secret string
 }
 
-// Page gives the address at which the provider asks a person to log in.
-func (p *Providers) Page(ctx context.Context, l Login) (string, error) {
+// AuthURL returns the URL of the provider's login page.
+func (p *Providers) AuthURL(ctx context.Context, l Login) (string, error) {
 	config, _, err := p.config(ctx, l)
 	if err != nil {
 		return "", err
@@ -229,10 +234,11 @@ func (p *Providers) Page(ctx context.Context, l Login) (string, error) {
 	return config.AuthCodeURL(l.State(), oauth2.S256ChallengeOption(l.derived("verifier")), oidc.Nonce(l.derived("nonce"))), nil
 }
 
-// Token gives the token that the provider has for a code with which the browser came back. Its signature is not checked yet. Some providers give groups
-// and the like only on demand. These are in more, for the person whom the claim sub of more names.
+// Token exchanges the authorization code that the browser returned for an ID token. The token's
+// signature is not verified yet. Some providers return groups and similar claims only on request.
+// These are in more, and describe the user named by its sub claim.
 func (p *Providers) Token(ctx context.Context, l Login, code string) (token string, more Claims, err error) {
-	config, about, err := p.config(ctx, l)
+	config, provider, err := p.config(ctx, l)
 	if err != nil {
 		return "", nil, err
 	}
@@ -249,10 +255,10 @@ func (p *Providers) Token(ctx context.Context, l Login, code string) (token stri
 	if token == "" {
 		return "", nil, fmt.Errorf("%s does not say who logged in: its answer has no id_token", l.Issuer)
 	}
-	if about.UserInfoEndpoint() == "" {
+	if provider.UserInfoEndpoint() == "" {
 		return token, nil, nil
 	}
-	user, err := about.UserInfo(ctx, oauth2.StaticTokenSource(got))
+	user, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(got))
 	if err == nil {
 		err = user.Claims(&more)
 	}
@@ -263,30 +269,30 @@ func (p *Providers) Token(ctx context.Context, l Login, code string) (token stri
 }
 
 func (p *Providers) config(ctx context.Context, l Login) (*oauth2.Config, *oidc.Provider, error) {
-	a, err := p.ask(ctx, l.Issuer, keptFor)
+	a, err := p.discover(ctx, l.Issuer, cacheTTL)
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case a.about == nil && a.err != nil:
+	case a.provider == nil && a.err != nil:
 		return nil, nil, a.err
-	case a.about == nil:
+	case a.provider == nil:
 		return nil, nil, fmt.Errorf("%s publishes no page for logins", l.Issuer)
 	}
 	scopes := []string{oidc.ScopeOpenID, "profile", "email"}
 	var offers struct {
 		Scopes []string `json:"scopes_supported"`
 	}
-	if err := a.about.Claims(&offers); err == nil && slices.Contains(offers.Scopes, "groups") {
+	if err := a.provider.Claims(&offers); err == nil && slices.Contains(offers.Scopes, "groups") {
 		scopes = append(scopes, "groups")
 	}
-	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: a.about.Endpoint(), RedirectURL: l.Return, Scopes: scopes}, a.about, nil
+	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: a.provider.Endpoint(), RedirectURL: l.Return, Scopes: scopes}, a.provider, nil
 }
 
-// State is the text that the browser has to bring back.
+// State returns the state parameter that the browser must return.
 func (l Login) State() string { return l.derived("state") }
 
-// Answers tells whether a token was made for this login.
-func (l Login) Answers(c Claims) bool { return c.Text("nonce") == l.derived("nonce") }
+// MatchesNonce reports whether a token was issued for this login.
+func (l Login) MatchesNonce(c Claims) bool { return c.Text("nonce") == l.derived("nonce") }
 
 func (l Login) derived(use string) string {
 	sum := sha256.Sum256([]byte(use + "\x00" + l.Secret))

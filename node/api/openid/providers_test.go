@@ -11,8 +11,8 @@ import (
 
 const published = `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik"}]}`
 
-// TestDiscovery: an issuer that publishes nothing but its keys is one, but not an address under which no token is made, nor a provider that
-// is out of order.
+// TestDiscovery: an issuer that publishes nothing but its keys is one, but not an address under
+// which no token is made, nor a provider that is out of order.
 func TestDiscovery(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

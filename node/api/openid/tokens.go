@@ -1,4 +1,4 @@
-// Package openid checks the tokens of OpenID providers, and logs people in with them.
+// Package openid verifies tokens from OpenID providers and logs users in with them.
 package openid
 
 import (
@@ -15,16 +15,18 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// algorithms are those by which a token may be signed: all of them have public keys.
+// algorithms lists the accepted signature algorithms, all of which use public keys.
 var algorithms = []jose.SignatureAlgorithm{jose.EdDSA, jose.ES256, jose.ES384, jose.ES512, jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512}
 
-// maxToken bounds a token, in bytes.
+// maxToken is the maximum size of a token, in bytes.
 const maxToken = 16 << 10
 
-// Is tells whether a text looks like a signed token of a provider: three parts with dots between them.
-func Is(text string) bool { return strings.Count(text, ".") == 2 && len(text) <= maxToken }
+// IsJWT reports whether a string looks like a provider's signed token: three parts separated by
+// dots.
+func IsJWT(text string) bool { return strings.Count(text, ".") == 2 && len(text) <= maxToken }
 
-// IssuerOf gives the issuer that a token names, "" for none. Nothing is checked yet.
+// IssuerOf returns the issuer named in a token, or "" if there is none. It does not verify the
+// token.
 func IssuerOf(token string) string {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
@@ -43,17 +45,17 @@ func IssuerOf(token string) string {
 // Keys are the public keys of a provider, as JSON (RFC 7517).
 type Keys []byte
 
-// maxKeys bounds Keys, in bytes.
+// maxKeys is the maximum size of Keys, in bytes.
 const maxKeys = 32 << 10
 
-// ParseKeys reads a key set, and keeps only what is needed to check signatures.
+// ParseKeys parses a key set and keeps only what is needed to verify signatures.
 func ParseKeys(text []byte) (Keys, error) {
 	var set, kept jose.JSONWebKeySet
 	if err := json.Unmarshal(text, &set); err != nil {
 		return nil, fmt.Errorf("this is no set of keys in the form of JWKS: %w", err)
 	}
 	for _, key := range set.Keys {
-		if key = key.Public(); key.Valid() && key.Use != "enc" { // Public gives nothing for symmetric keys
+		if key = key.Public(); key.Valid() && key.Use != "enc" { // Public returns an empty key for symmetric keys
 			kept.Keys = append(kept.Keys, jose.JSONWebKey{Key: key.Key, KeyID: key.KeyID, Algorithm: key.Algorithm, Use: key.Use})
 		}
 	}
@@ -68,10 +70,11 @@ func ParseKeys(text []byte) (Keys, error) {
 	return out, err
 }
 
-// ErrUnknownKey is the error of Verify if a token was signed with a key that is not in the set, which may be a new one.
+// ErrUnknownKey is returned by Verify if a token was signed with a key that is not in the set, and
+// may be new.
 var ErrUnknownKey = errors.New("it was signed with a key that the issuer does not have")
 
-// VerifySignature gives the content of a token that one of the keys has signed.
+// VerifySignature returns the payload of a token signed by one of the keys.
 func (k Keys) VerifySignature(_ context.Context, token string) ([]byte, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
@@ -97,7 +100,8 @@ func (k Keys) VerifySignature(_ context.Context, token string) ([]byte, error) {
 	return nil, failed
 }
 
-// Verify checks that an issuer has signed a token and that it is valid now, and returns its claims. The caller has to check for whom the token is.
+// Verify checks that a token was signed by the issuer and is currently valid, and returns its
+// claims. The caller must check the audience.
 func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) {
 	config := &oidc.Config{SkipClientIDCheck: true}
 	for _, a := range algorithms {
@@ -117,12 +121,13 @@ func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) 
 	if err := checked.Claims(&claims); err != nil {
 		return nil, err
 	}
-	claims.unproven()
+	claims.dropUnverifiedEmail()
 	return claims, nil
 }
 
-// unproven removes a mail address that the provider has not verified. Entra ID says so in xms_edov, if it is configured to.
-func (c Claims) unproven() {
+// dropUnverifiedEmail removes an email address that the provider has not verified. Entra ID reports
+// that in xms_edov, if configured to.
+func (c Claims) dropUnverifiedEmail() {
 	for _, claim := range []string{"email_verified", "xms_edov"} {
 		switch c[claim] {
 		case false, "false", "0", 0.0:
@@ -131,28 +136,29 @@ func (c Claims) unproven() {
 	}
 }
 
-// Add adds the claims of another answer about the same person.
+// Add merges the claims of another response about the same user.
 func (c Claims) Add(more Claims) {
 	if more["sub"] != c["sub"] {
 		return
 	}
-	more.unproven()
+	more.dropUnverifiedEmail()
 	for name, value := range more {
 		if _, known := c[name]; !known {
 			c[name] = value
 		}
 	}
-	c.unproven() // one side may have the address, and the other say that it is not verified
+	c.dropUnverifiedEmail() // one side may have the address and the other mark it unverified
 }
 
 // Claims are the claims of a token.
 type Claims map[string]any
 
-// Texts are the values of a claim: itself, or those of a list. there tells whether the token has the claim. A name that the token does not
-// have may be a path: realm_access.roles is the claim roles inside of realm_access.
-func (c Claims) Texts(name string) (values []string, there bool) {
-	value, there := c[name]
-	if outer, inner, nested := strings.Cut(name, "."); !there && nested {
+// Texts returns the values of a claim as strings: the value itself, or the elements of a list.
+// found reports whether the token has the claim. A name that the token lacks is tried as a path:
+// realm_access.roles is the claim roles inside realm_access.
+func (c Claims) Texts(name string) (values []string, found bool) {
+	value, found := c[name]
+	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
 		if within, ok := c[outer].(map[string]any); ok {
 			return Claims(within).Texts(inner)
 		}
@@ -169,10 +175,10 @@ func (c Claims) Texts(name string) (values []string, there bool) {
 			values = append(values, fmt.Sprint(item))
 		}
 	}
-	return values, there
+	return values, found
 }
 
-// Text is the only value of a claim, "" for none.
+// Text returns the single value of a claim, or "" if it does not have exactly one.
 func (c Claims) Text(name string) string {
 	if values, _ := c.Texts(name); len(values) == 1 {
 		return values[0]
@@ -180,7 +186,7 @@ func (c Claims) Text(name string) string {
 	return ""
 }
 
-// Expires is when the token ends.
+// Expires returns the token's expiry time.
 func (c Claims) Expires() time.Time {
 	seconds, _ := c["exp"].(float64)
 	return time.Unix(int64(seconds), 0)

@@ -2,7 +2,8 @@ package openid
 
 import "testing"
 
-// TestUnverifiedAddress: an address counts only if neither the token nor what the provider says besides calls it unverified.
+// TestUnverifiedAddress: an address counts only if neither the token nor what the provider says
+// besides calls it unverified.
 func TestUnverifiedAddress(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

@@ -17,12 +17,12 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 )
 
-// Body is what a request carries.
+// Body is a parsed request body.
 type Body struct {
-	// JSON is all of it: a form as an object, text as a string. It is nil for an empty body.
+	// JSON is the whole body: a form as an object, text as a string. It is nil for an empty body.
 	JSON []byte
-	// Form has the fields of a form, which may stand for numbers and the like. It is nil for other
-	// bodies.
+	// Form holds the fields of a form, which may represent numbers and the like. It is nil for
+	// other bodies.
 	Form url.Values
 }
 
@@ -34,7 +34,7 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	if coding := h.Get("Content-Encoding"); coding != "" && coding != "identity" {
 		return Body{}, errors.New("the body is compressed, and has to be sent as it is")
 	}
-	kind, options, _ := mime.ParseMediaType(h.Get("Content-Type")) // "" if it is missing or wrong
+	kind, options, _ := mime.ParseMediaType(h.Get("Content-Type")) // "" if it is missing or malformed
 	charset := options["charset"]
 	if payload, ok := formPayload(h, data); ok && (isGitForge(h) || s.Preset == slack) {
 		return parseJSON(payload, charset)
@@ -53,7 +53,7 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 		if err != nil {
 			return Body{}, errors.New("the body is not a form, although its Content-Type says so")
 		}
-		return ofForm(form, charset)
+		return decodeForm(form, charset)
 	}
 	text, err := decode(string(data), charset)
 	if err != nil {
@@ -86,8 +86,8 @@ func formPayload(h http.Header, data []byte) ([]byte, bool) {
 	return []byte(form.Get("payload")), err == nil && len(form) == 1 && form.Has("payload")
 }
 
-// decode converts text from a charset to UTF-8. Valid UTF-8 is kept whatever the charset is, because
-// some HTTP libraries label everything as ISO-8859-1. Nothing is guessed.
+// decode converts text from a charset to UTF-8. Valid UTF-8 is kept whatever the charset is,
+// because some HTTP libraries label everything as ISO-8859-1. Nothing is guessed.
 func decode(text, charset string) (string, error) {
 	if utf8.ValidString(text) {
 		return text, nil
@@ -118,8 +118,8 @@ func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 	form := url.Values{}
 	for {
 		part, err := parts.NextPart()
-		if err == io.EOF { // a wrapped one means that the end is missing
-			return ofForm(form, charset)
+		if err == io.EOF { // a wrapped EOF means that the body is truncated
+			return decodeForm(form, charset)
 		}
 		var value []byte
 		if err == nil {
@@ -138,9 +138,9 @@ func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 	}
 }
 
-// ofForm decodes a form, in which a repeated field becomes a list. Browsers name the charset in the
-// field _charset_.
-func ofForm(encoded url.Values, charset string) (Body, error) {
+// decodeForm decodes a form, in which a repeated field becomes a list. Browsers name the charset in
+// the field _charset_.
+func decodeForm(encoded url.Values, charset string) (Body, error) {
 	charset = cmp.Or(charset, encoded.Get("_charset_"))
 	form, fields := url.Values{}, map[string]any{}
 	for name, values := range encoded {

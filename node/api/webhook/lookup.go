@@ -10,11 +10,11 @@ import (
 	"sync"
 )
 
-// lookup finds values in a request. It parses the body only if a value is wanted from there.
+// lookup finds values in a request. It parses the body only when a value is requested from it.
 type lookup struct {
 	header http.Header
 	fields func() any
-	err    error // of parsing the body
+	err    error // from parsing the body
 }
 
 func newLookup(s Sender, h http.Header, data []byte) *lookup {
@@ -31,9 +31,9 @@ func newLookup(s Sender, h http.Header, data []byte) *lookup {
 	return l
 }
 
-// value returns the string or number at a place such as "header:X-Id" or "body:order.id", or "".
-func (l *lookup) value(place string) string {
-	kind, name, _ := strings.Cut(place, ":")
+// value returns the string or number at a location such as "header:X-Id" or "body:order.id", or "".
+func (l *lookup) value(location string) string {
+	kind, name, _ := strings.Cut(location, ":")
 	if kind == "header" {
 		return l.header.Get(name)
 	}

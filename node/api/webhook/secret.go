@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// keyPrefix begins the secrets of Standard Webhooks (https://www.standardwebhooks.com), which
-	// GitLab's signatures follow. The rest is the key in base64.
+	// keyPrefix is the prefix of secrets in Standard Webhooks (https://www.standardwebhooks.com),
+	// which GitLab's signatures follow. The rest is the key in base64.
 	keyPrefix   = "whsec_"
 	gitLabToken = "X-Gitlab-Token"
 )

@@ -12,23 +12,24 @@ import (
 	"time"
 )
 
-// Sender describes the requests of a webhook. The zero value accepts those of GitHub, GitLab, Gitea,
-// Jira and Standard Webhooks.
+// Sender describes the requests of a webhook. The zero value accepts those of GitHub, GitLab,
+// Gitea, Jira and Standard Webhooks.
 type Sender struct {
 	// Preset is one of Presets, or "".
 	Preset string
 	// Signature is the header with a signature of the body. It overrides the preset.
 	Signature string
-	// ID says where the delivery id is: "header:NAME" or "body:FIELD.FIELD". It overrides the preset.
+	// ID is the location of the delivery id: "header:NAME" or "body:FIELD.FIELD". It overrides the
+	// preset.
 	ID string
 }
 
-// preset is what a service's documentation says about its requests.
+// preset describes a service's requests, according to its documentation.
 type preset struct {
 	scheme
-	// ids are the places of the delivery id. The first one that a request has counts.
+	// ids lists the locations of the delivery id. The first one present in a request is used.
 	ids []string
-	// ownSecret is set if the service generates the secret, and accepts none from us.
+	// ownSecret is set if the service generates the secret and does not accept one from us.
 	ownSecret bool
 }
 
@@ -40,7 +41,8 @@ var presets = map[string]preset{
 	"gitlab":  {scheme: standardScheme},
 	"jira":    {scheme: jiraScheme, ids: []string{"header:X-Atlassian-Webhook-Identifier"}},
 	"shopify": {scheme: scheme{"X-Shopify-Hmac-Sha256", verifyBody}, ids: []string{"header:X-Shopify-Webhook-Id"}, ownSecret: true},
-	// Only events have an id. Slack never retries the rest, so the signature serves against replay.
+	// Only events have an id. Slack never retries other requests, so their signature serves to
+	// detect replays.
 	slack:    {scheme: scheme{"X-Slack-Signature", verifySlack}, ids: []string{"body:event_id", "header:X-Slack-Signature"}, ownSecret: true},
 	"stripe": {scheme: scheme{"Stripe-Signature", verifyStripe}, ids: []string{"body:id"}, ownSecret: true},
 	"svix":   {scheme: scheme{"Svix-Signature", verifyStandard}, ids: []string{"header:Svix-Id"}, ownSecret: true},
@@ -57,12 +59,12 @@ var (
 	fieldPath  = regexp.MustCompile(`^[^.\s]{1,100}(\.[^.\s]{1,100}){0,9}$`)
 )
 
-// IsHeaderName reports whether name is valid as the name of a header.
+// IsHeaderName reports whether name is a valid header name.
 func IsHeaderName(name string) bool { return headerName.MatchString(name) }
 
-// IsIDPlace reports whether place is valid as Sender.ID.
-func IsIDPlace(place string) bool {
-	kind, name, _ := strings.Cut(place, ":")
+// IsIDLocation reports whether location is a valid Sender.ID.
+func IsIDLocation(location string) bool {
+	kind, name, _ := strings.Cut(location, ":")
 	return kind == "header" && IsHeaderName(name) || kind == "body" && fieldPath.MatchString(name)
 }
 
@@ -89,11 +91,11 @@ func (s Sender) scheme(h http.Header) scheme {
 	return gitHubScheme
 }
 
-// Authenticate checks that the sender of a request knows the secret. It calls body only to verify a
-// signature. The error is that of body, or a sentence that repeats nothing of the request.
+// Authenticate checks that the sender of a request has the secret. It calls body only to verify a
+// signature. The error is either from body, or a message that echoes nothing from the request.
 func (s Sender) Authenticate(r *http.Request, secret string, now time.Time, body func() ([]byte, error)) error {
 	err := checkSecret(r, secret)
-	if err == nil { // whatever its signature is: some senders always sign, with a key of their own
+	if err == nil { // ignore the signature: some senders always sign, with their own key
 		return nil
 	}
 	scheme := s.scheme(r.Header)
@@ -108,8 +110,8 @@ func (s Sender) Authenticate(r *http.Request, secret string, now time.Time, body
 	return scheme.verify(signed{Header: r.Header, name: scheme.header, value: value, body: data, secret: secret, now: now})
 }
 
-// explainUnsigned returns the error for a request without the expected signature. cause is that of
-// checkSecret.
+// explainUnsigned returns the error for a request without the expected signature. cause is the
+// error from checkSecret.
 func (s Sender) explainUnsigned(h http.Header, expected scheme, cause error) error {
 	if cause != errNoSecret {
 		return cause
@@ -127,18 +129,18 @@ func (s Sender) explainUnsigned(h http.Header, expected scheme, cause error) err
 
 // Delivery is an authenticated request.
 type Delivery struct {
-	// ID is a short string that is the same for a redelivery, or "" if the sender gives no id.
+	// ID is a short string that is the same for a redelivery, or "" if the sender provides no id.
 	ID string
 	// Ping is set if the sender only tests the URL. Slack then expects Challenge in the response.
 	Ping      bool
 	Challenge string
 }
 
-// defaultIDs are the places of the delivery id for all senders. A signed id comes first.
+// defaultIDs lists the locations of the delivery id for all senders. A signed id comes first.
 var defaultIDs = []string{"header:Webhook-Id", "header:Idempotency-Key", "header:X-GitHub-Delivery"}
 
-// Identify returns the id and the kind of a request. It fails if Sender.ID names a place in which
-// the request has no id, because every redelivery would then start another run.
+// Identify returns the id and the kind of a request. It fails if the request has no id at the
+// location in Sender.ID, because every redelivery would then start another run.
 func (s Sender) Identify(h http.Header, data []byte) (Delivery, error) {
 	if h.Get("X-GitHub-Event") == "ping" && s.Preset != slack {
 		return Delivery{Ping: true}, nil
@@ -147,12 +149,12 @@ func (s Sender) Identify(h http.Header, data []byte) (Delivery, error) {
 	if s.Preset == slack && request.value("body:type") == "url_verification" {
 		return Delivery{Ping: true, Challenge: request.value("body:challenge")}, nil
 	}
-	places := slices.Concat(presets[s.Preset].ids, defaultIDs)
+	locations := slices.Concat(presets[s.Preset].ids, defaultIDs)
 	if s.ID != "" {
-		places = []string{s.ID}
+		locations = []string{s.ID}
 	}
-	for _, place := range places {
-		if id := request.value(place); id != "" {
+	for _, location := range locations {
+		if id := request.value(location); id != "" {
 			return Delivery{ID: digest(id)}, nil
 		}
 	}
@@ -172,7 +174,7 @@ func (s Sender) IsCertificateCheck(h http.Header, body func() ([]byte, error)) b
 	return err == nil && len(data) < 1000 && newLookup(s, h, data).value("body:ssl_check") == "1"
 }
 
-// NeedsOK reports whether the sender takes any other status than 200 for a failure.
+// NeedsOK reports whether the sender treats any status other than 200 as a failure.
 func (s Sender) NeedsOK() bool { return s.Preset == slack || s.Preset == "jira" }
 
 // ShowsResponse reports whether the sender shows the response to a person, as Slack does for slash

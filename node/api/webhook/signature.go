@@ -19,7 +19,7 @@ const tolerance = 5 * time.Minute
 
 // scheme is one way to sign a request. All use HMAC-SHA256.
 type scheme struct {
-	header string // has the signature
+	header string // carries the signature
 	verify func(signed) error
 }
 
@@ -87,8 +87,8 @@ func verifyStripe(s signed) error {
 	return s.check(items, want, timestamp, s.name)
 }
 
-// check accepts a request if one of its signatures is the wanted one, and the timestamp that they
-// cover is recent. That keeps a recorded request from being replayed later.
+// check accepts a request if one of its signatures equals want and the timestamp that they cover is
+// recent, which prevents a recorded request from being replayed later.
 func (s signed) check(signatures []string, want, timestamp, timestampHeader string) error {
 	if !slices.ContainsFunc(signatures, func(given string) bool { return equal(given, want) }) {
 		return fmt.Errorf("the signature in %s was made with another secret, or the request was changed on its way", s.name)

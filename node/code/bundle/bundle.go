@@ -1,4 +1,4 @@
-// Package bundle packs the files of a project into one blob, and unpacks them on the nodes.
+// Package bundle packs a project's files into one blob and unpacks them on the nodes.
 package bundle
 
 import (
@@ -19,29 +19,29 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// DefaultMaxSize is how many bytes the files of a project may have, unless Options say otherwise.
+// DefaultMaxSize is the default limit on the total size of a project's files, in bytes.
 const DefaultMaxSize = 100_000_000
 
-// Options say what belongs into a bundle.
+// Options selects the contents of a bundle.
 type Options struct {
-	Include []string // patterns of files that belong to it although Git, or the list of names that are never packed, leaves them out
-	MaxSize int64    // of all files, in bytes; 0 = DefaultMaxSize
-	Only    []string // the files to pack, with slashes; nil = those that belong to the project
+	Include []string // patterns to pack even if Git or the built-in exclusions omit them
+	MaxSize int64    // total size in bytes; 0 = DefaultMaxSize
+	Only    []string // slash-separated files to pack; nil = the project's files
 }
 
-// Bundle is a packed project. The same files give the same bytes.
+// Bundle is a packed project. The same files always produce the same bytes.
 type Bundle struct {
 	Content []byte // a tar with paths relative to the directory, compressed with zstd
-	Key     string // the SHA-256 of Content in hex, which is its key as a blob
+	Key     string // hex SHA-256 of Content, which is its blob key
 	Files   []string
-	Size    int64 // of all files before they were packed, in bytes
+	Size    int64 // total size of the files before packing, in bytes
 	Left    []Link
 
 	dir     string
-	outside map[string]bool // Files that lie behind links out of the project
+	outside map[string]bool // Files reached through symlinks that leave the project
 }
 
-// TooLargeError is the refusal of a project that is larger than MaxSize.
+// TooLargeError is returned for a project that is larger than MaxSize.
 type TooLargeError struct {
 	Size, MaxSize int64
 	Largest       []File // the ten largest files, largest first
@@ -62,7 +62,8 @@ func (e *TooLargeError) Error() string {
 	return b.String()
 }
 
-// Pack reads the project in a directory: what Git tracks or does not ignore, without secrets and virtual environments.
+// Pack packs the project in dir: the files that Git tracks or does not ignore, except for secrets
+// and virtual environments.
 func Pack(dir string, o Options) (*Bundle, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -71,20 +72,20 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	defer root.Close()
 	names := o.Only
 	if names == nil {
-		if names, err = choose(dir, o.Include); err != nil {
+		if names, err = selectFiles(dir, o.Include); err != nil {
 			return nil, err
 		}
 	}
-	most := cmp.Or(o.MaxSize, DefaultMaxSize)
+	maxSize := cmp.Or(o.MaxSize, DefaultMaxSize)
 	b := &Bundle{dir: dir}
-	if names, b.outside, b.Left, err = follow(dir, names, most); err != nil {
+	if names, b.outside, b.Left, err = followLinks(dir, names, maxSize); err != nil {
 		return nil, err
 	}
-	if err := b.measure(root, names, most); err != nil {
+	if err := b.measure(root, names, maxSize); err != nil {
 		return nil, err
 	}
 	var out bytes.Buffer
-	zip, err := zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)) // several would cut the blocks by chance
+	zip, err := zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)) // concurrency would make block boundaries nondeterministic
 	if err != nil {
 		return nil, err
 	}
@@ -102,23 +103,24 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	return b, nil
 }
 
-// Stamp changes whenever a file of the project does, or its list of files. It reads no contents.
+// Stamp returns a fingerprint that changes whenever a file of the project or the list of files
+// does. It does not read file contents.
 func Stamp(dir string, o Options) (string, error) {
-	names, err := choose(dir, o.Include)
+	names, err := selectFiles(dir, o.Include)
 	if err != nil {
 		return "", err
 	}
-	names, outside, _, err := follow(dir, names, cmp.Or(o.MaxSize, DefaultMaxSize))
+	names, outside, _, err := followLinks(dir, names, cmp.Or(o.MaxSize, DefaultMaxSize))
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
 	for _, name := range names {
-		look := os.Lstat
+		stat := os.Lstat
 		if outside[name] {
-			look = os.Stat
+			stat = os.Stat
 		}
-		info, err := look(filepath.Join(dir, filepath.FromSlash(name)))
+		info, err := stat(filepath.Join(dir, filepath.FromSlash(name)))
 		if err != nil {
 			return "", err
 		}
@@ -127,11 +129,11 @@ func Stamp(dir string, o Options) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// measure fills in the files and their size.
-func (b *Bundle) measure(root *os.Root, names []string, most int64) error {
+// measure fills in Files and Size.
+func (b *Bundle) measure(root *os.Root, names []string, maxSize int64) error {
 	var files []File
 	for _, name := range names {
-		info, err := b.look(root, name)
+		info, err := b.stat(root, name)
 		if err != nil {
 			return err
 		}
@@ -142,15 +144,15 @@ func (b *Bundle) measure(root *os.Root, names []string, most int64) error {
 		b.Size += info.Size()
 		files = append(files, File{name, info.Size()})
 	}
-	if b.Size <= most {
+	if b.Size <= maxSize {
 		return nil
 	}
 	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(b.Size, a.Size) })
-	return &TooLargeError{Size: b.Size, MaxSize: most, Largest: files[:min(10, len(files))]}
+	return &TooLargeError{Size: b.Size, MaxSize: maxSize, Largest: files[:min(10, len(files))]}
 }
 
-// look describes a file, or a link within the project.
-func (b *Bundle) look(root *os.Root, name string) (fs.FileInfo, error) {
+// stat returns the FileInfo of a file, or of a symlink within the project.
+func (b *Bundle) stat(root *os.Root, name string) (fs.FileInfo, error) {
 	if b.outside[name] {
 		return os.Stat(filepath.Join(b.dir, filepath.FromSlash(name)))
 	}
@@ -158,7 +160,7 @@ func (b *Bundle) look(root *os.Root, name string) (fs.FileInfo, error) {
 }
 
 func (b *Bundle) add(to *tar.Writer, root *os.Root, name string) error {
-	info, err := b.look(root, name)
+	info, err := b.stat(root, name)
 	if err != nil {
 		return err
 	}

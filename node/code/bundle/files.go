@@ -16,22 +16,24 @@ import (
 	"github.com/git-pkgs/gitignore"
 )
 
-// never are the names of files and directories that only Options.Include puts into a bundle: secrets, and what each machine makes itself.
-var never = []string{".git", ".venv", "__pycache__", "coflux-data", "mesh-secret", "admin-token", ".env*", "*.pem", "*.key"}
+// defaultExcludes matches the files and directories that are packed only if Options.Include selects
+// them: secrets, and files that each machine generates itself.
+var defaultExcludes = []string{".git", ".venv", "__pycache__", "coflux-data", "mesh-secret", "admin-token", ".env*", "*.pem", "*.key"}
 
-// choose lists the files and links of a project that belong into its bundle, in their order, with slashes.
-func choose(dir string, include []string) ([]string, error) {
+// selectFiles returns the sorted, slash-separated paths of the project's files and symlinks that
+// belong in its bundle.
+func selectFiles(dir string, include []string) ([]string, error) {
 	all, err := list(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list the files of %s: %w", dir, err)
 	}
-	foreign := map[string]bool{} // directories of any name: virtual environments, and those of nodes and of their keys
+	excludedDirs := map[string]bool{} // virtual environments, and directories of nodes and their keys
 	for _, name := range all {
 		if base := path.Base(name); base == "pyvenv.cfg" || base == "mesh-secret" {
-			foreign[path.Dir(name)] = true
+			excludedDirs[path.Dir(name)] = true
 		}
 	}
-	all = slices.DeleteFunc(all, func(name string) bool { return excluded(name, foreign) })
+	all = slices.DeleteFunc(all, func(name string) bool { return excluded(name, excludedDirs) })
 	for _, pattern := range include {
 		more, err := included(dir, pattern)
 		if err != nil {
@@ -43,16 +45,16 @@ func choose(dir string, include []string) ([]string, error) {
 	return slices.Compact(all), nil
 }
 
-func excluded(name string, foreign map[string]bool) bool {
+func excluded(name string, excludedDirs map[string]bool) bool {
 	for ; name != "."; name = path.Dir(name) {
-		if foreign[name] || slices.ContainsFunc(never, func(pattern string) bool { return doublestar.MatchUnvalidated(pattern, path.Base(name)) }) {
+		if excludedDirs[name] || slices.ContainsFunc(defaultExcludes, func(pattern string) bool { return doublestar.MatchUnvalidated(pattern, path.Base(name)) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// included are the files that fit a pattern, and those in directories that fit it.
+// included returns the files that match a pattern, and those in directories that match it.
 func included(dir, pattern string) ([]string, error) {
 	pattern = strings.TrimSuffix(pattern, "/")
 	if !doublestar.ValidatePattern(pattern) || !fs.ValidPath(pattern) {
@@ -68,12 +70,13 @@ func included(dir, pattern string) ([]string, error) {
 	return found, nil
 }
 
-// list asks Git. Without Git, or outside of its work trees, .gitignore files decide alone.
+// list lists the project's files with Git. Without Git, or outside a work tree, it applies only the
+// .gitignore files.
 func list(dir string) ([]string, error) {
 	git := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	git.Dir = dir
 	out, err := git.Output()
-	if err != nil || len(out) == 0 { // the project may lie in a directory that another repository ignores
+	if err != nil || len(out) == 0 { // the project may be in a directory that another repository ignores
 		return walk(dir)
 	}
 	var all []string
@@ -82,7 +85,7 @@ func list(dir string) ([]string, error) {
 		info, err := os.Lstat(filepath.Join(dir, name))
 		switch {
 		case errors.Is(err, fs.ErrNotExist) || name == "": // deleted, but not yet committed
-		case name == ".": // this is a submodule that was not fetched
+		case name == ".": // a submodule that was not fetched
 		case err != nil:
 			return nil, err
 		case info.IsDir(): // a submodule, or another clone

@@ -10,12 +10,14 @@ import (
 	"strings"
 )
 
-// Link is one that is not packed.
+// Link is a symlink that is not packed, and the reason.
 type Link struct{ Path, Why string }
 
-// follow replaces links that lead out of a project by the files behind them, because nodes do not have these. outside are the names of such files. What would
-// make the project larger than most bytes is left out, as it probably is data that the nodes do not need.
-func follow(dir string, names []string, most int64) (all []string, outside map[string]bool, left []Link, err error) {
+// followLinks replaces symlinks that point outside the project with their target files, because the
+// nodes do not have those. outside holds the names of such files. A target that would make the
+// project larger than maxSize bytes is omitted, since it is probably data that the nodes do not
+// need.
+func followLinks(dir string, names []string, maxSize int64) (all []string, outside map[string]bool, skipped []Link, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, nil, nil, err
@@ -37,41 +39,42 @@ func follow(dir string, names []string, most int64) (all []string, outside map[s
 				continue
 			}
 		}
-		all, most = append(all, name), most-info.Size()
+		all, maxSize = append(all, name), maxSize-info.Size()
 	}
 	outside = map[string]bool{}
 	for _, name := range links {
-		found, why := behind(home, filepath.Join(dir, filepath.FromSlash(name)), most)
+		found, why := linkTargets(home, filepath.Join(dir, filepath.FromSlash(name)), maxSize)
 		if why != "" {
-			left = append(left, Link{name, why})
+			skipped = append(skipped, Link{name, why})
 		}
 		for _, below := range found {
 			file := path.Join(name, below)
 			info, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file)))
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
-				left = append(left, Link{file, "the link leads nowhere"})
+				skipped = append(skipped, Link{file, "the link leads nowhere"})
 			case err != nil:
 				return nil, nil, nil, err
 			case info.IsDir():
-				left = append(left, Link{file, "the link leads to a folder, and lies behind another link"})
+				skipped = append(skipped, Link{file, "the link leads to a folder, and lies behind another link"})
 			default:
-				all, most = append(all, file), most-info.Size()
+				all, maxSize = append(all, file), maxSize-info.Size()
 				outside[file] = true
 			}
 		}
 	}
 	slices.Sort(all)
-	return all, outside, left, nil
+	return all, outside, skipped, nil
 }
 
-const tooMuch = "the link leads to more than --max-size allows"
+const reasonTooLarge = "the link leads to more than --max-size allows"
 
-// errMuch ends a look into a folder.
-var errMuch = errors.New("it has too much")
+// errTooLarge stops the walk of a directory.
+var errTooLarge = errors.New("it has too much")
 
-// behind lists the files to which a link leads, relative to it, or says why it is left out.
-func behind(home, link string, most int64) (found []string, why string) {
+// linkTargets lists the files that a symlink points to, relative to the link, or returns the reason
+// why it is omitted.
+func linkTargets(home, link string, maxSize int64) (found []string, why string) {
 	target, err := filepath.EvalSymlinks(link)
 	if err != nil {
 		return nil, "the link leads nowhere"
@@ -82,8 +85,8 @@ func behind(home, link string, most int64) (found []string, why string) {
 		return nil, "the link leads to what cannot be read"
 	case excluded(filepath.Base(target), nil):
 		return nil, "the link leads to what may be a secret"
-	case info.Mode().IsRegular() && info.Size() > most:
-		return nil, tooMuch
+	case info.Mode().IsRegular() && info.Size() > maxSize:
+		return nil, reasonTooLarge
 	case info.Mode().IsRegular():
 		return []string{"."}, ""
 	case !info.IsDir():
@@ -99,16 +102,16 @@ func behind(home, link string, most int64) (found []string, why string) {
 		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
 			size += info.Size()
 		}
-		if count++; size > most || count > 20_000 {
-			return errMuch
+		if count++; size > maxSize || count > 20_000 {
+			return errTooLarge
 		}
 		return nil
 	})
 	if err == nil {
-		found, err = choose(target, nil)
+		found, err = selectFiles(target, nil)
 	}
-	if errors.Is(err, errMuch) {
-		return nil, tooMuch
+	if errors.Is(err, errTooLarge) {
+		return nil, reasonTooLarge
 	}
 	if err != nil {
 		return nil, "the link leads to what cannot be read"

@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// SearchPath is where Python finds the modules of a project: in its directory, and in src, if packages lie there.
+// SearchPath returns the directories in which Python finds a project's modules: the project
+// directory, and src if packages are located there.
 func SearchPath(dir string) []string {
 	src := filepath.Join(dir, "src")
 	_, isPackage := os.Stat(filepath.Join(src, "__init__.py"))
@@ -26,16 +27,16 @@ var (
 	importsCoflux = regexp.MustCompile(`(?m)^\s*(from\s+coflux(\.\w+)*\s+import|import\s+(\w[\w. ]*,\s*)*coflux)\b`)
 	identifier    = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_]*$`)
 	notInNames    = regexp.MustCompile(`[^\p{L}\p{N}_]+`)
-	forTests      = []string{"conftest", "test", "tests", "setup"}
+	testNames     = []string{"conftest", "test", "tests", "setup"}
 )
 
-// Misnamed is a file that imports coflux, but whose path cannot be written as the name of a module.
+// Misnamed is a file that imports coflux but whose path is not a valid module name.
 type Misnamed struct {
 	File   string
-	Better string // a path that can
+	Better string // a path that is valid
 }
 
-// Modules are the modules, among the files of a project, whose source imports coflux. Tests are not among them.
+// Modules returns the modules among a project's files whose source imports coflux, excluding tests.
 func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err error) {
 	src := len(SearchPath(dir)) > 1
 	for _, file := range files {
@@ -50,7 +51,7 @@ func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err
 			name = path.Dir(name)
 		}
 		parts := strings.Split(name, "/")
-		if slices.ContainsFunc(parts, leftOut) {
+		if slices.ContainsFunc(parts, skipName) {
 			continue
 		}
 		text, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file)))
@@ -69,12 +70,12 @@ func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err
 	return slices.Compact(all), misnamed, nil
 }
 
-// leftOut tells whether a file or directory is for tests, is a program, or is hidden.
-func leftOut(part string) bool {
-	return slices.Contains(forTests, part) || strings.HasPrefix(part, "test_") || strings.HasSuffix(part, "_test") || part == "__main__" || strings.HasPrefix(part, ".")
+// skipName reports whether a file or directory is for tests, is a program, or is hidden.
+func skipName(part string) bool {
+	return slices.Contains(testNames, part) || strings.HasPrefix(part, "test_") || strings.HasSuffix(part, "_test") || part == "__main__" || strings.HasPrefix(part, ".")
 }
 
-// importable replaces what cannot be in the names of modules.
+// importable replaces the characters of a path that are invalid in module names.
 func importable(file string) string {
 	parts := strings.Split(strings.TrimSuffix(file, ".py"), "/")
 	for i, part := range parts {

@@ -15,7 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// FaultError says what is wrong with a bundle itself, so that the person who has packed it can mend it.
+// FaultError describes a defect in the bundle itself, which the user who packed it can fix.
 type FaultError struct{ Reason string }
 
 func (e *FaultError) Error() string { return e.Reason }
@@ -24,14 +24,15 @@ func fault(format string, args ...any) error {
 	return &FaultError{fmt.Sprintf(format, args...)}
 }
 
-// Unpack writes the files of a bundle into a directory, which must not exist yet. It appears when all files are in it, so an existing one is complete,
-// unless the machine has lost power since. Nothing is written outside of it, whatever paths the bundle has.
+// Unpack extracts a bundle into dir, which must not exist yet. The directory appears atomically, so
+// an existing one is complete unless the machine has lost power since. Nothing is written outside
+// dir, whatever paths the bundle contains.
 func Unpack(r io.Reader, dir string) error {
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+".*")
 	if err != nil {
 		return fmt.Errorf("unpack a bundle: %w", err)
 	}
-	defer os.RemoveAll(tmp) // renamed by then, unless an error is on its way
+	defer os.RemoveAll(tmp) // already renamed unless there was an error
 	err = unpack(r, tmp)
 	if err == nil {
 		err = os.Rename(tmp, dir)
@@ -42,13 +43,14 @@ func Unpack(r io.Reader, dir string) error {
 	return nil
 }
 
-// source remembers the error of its reader, because then the bundle is not to blame.
-type source struct {
+// errTrackingReader records the error of its reader, because a read error is not the bundle's
+// fault.
+type errTrackingReader struct {
 	io.Reader
 	err error
 }
 
-func (s *source) Read(p []byte) (int, error) {
+func (s *errTrackingReader) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.err = err
@@ -62,11 +64,11 @@ func unpack(r io.Reader, dir string) error {
 		return err
 	}
 	defer root.Close()
-	from := &source{Reader: r}
+	from := &errTrackingReader{Reader: r}
 	if err := extractAll(root, from); from.err != nil {
 		return from.err
 	} else if err != nil {
-		return blame(err)
+		return classifyError(err)
 	}
 	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error { // Python may run as another user
 		if err == nil && d.IsDir() {
@@ -76,8 +78,8 @@ func unpack(r io.Reader, dir string) error {
 	})
 }
 
-// blame makes a FaultError of an error, unless the machine is to blame.
-func blame(err error) error {
+// classifyError converts an error to a FaultError unless the machine caused it.
+func classifyError(err error) error {
 	var found *FaultError
 	if errors.As(err, &found) {
 		return err
@@ -101,7 +103,7 @@ func blame(err error) error {
 	return fault("%q in the bundle cannot be written: %v", name, cause)
 }
 
-// extractAll writes the files of a tar that is compressed with zstd.
+// extractAll extracts a zstd-compressed tar.
 func extractAll(root *os.Root, r io.Reader) error {
 	zip, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
 	if err != nil {
@@ -129,7 +131,7 @@ func extractAll(root *os.Root, r io.Reader) error {
 			links = append(links, name)
 		}
 	}
-	for _, name := range links { // now that all they lead to is there
+	for _, name := range links { // all their targets exist now
 		if _, err := root.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fault("the link %q in the bundle leads out of it, or in a circle", name)
 		}
@@ -157,7 +159,7 @@ func extract(root *os.Root, head *tar.Header, name string, content io.Reader) er
 			return err
 		}
 		_, err = io.Copy(file, content)
-		return errors.Join(err, file.Chmod(mode), file.Close()) // whatever the umask is
+		return errors.Join(err, file.Chmod(mode), file.Close()) // regardless of the umask
 	}
 	return fault("%q in the bundle is neither a file nor a directory nor a symbolic link", head.Name)
 }

@@ -120,7 +120,7 @@ func checkDefinition(d apitype.Definition) error {
 	return nil
 }
 
-// validParams tells whether a selection of parameters is true, false or a list of indexes.
+// validParams reports whether a parameter selection is true, false or a list of indexes.
 func validParams(raw json.RawMessage) bool {
 	var all bool
 	var indexes []int

@@ -31,7 +31,7 @@ func newOptions(b *fields.Object, d apitype.Definition) state.Options {
 	}
 }
 
-// maxRetries bounds the limit of retries.
+// maxRetries is the largest allowed retry limit.
 const maxRetries = 1_000_000_000
 
 func newRetryOptions(b *fields.Object, r *apitype.Retries) *state.Retries {
@@ -75,7 +75,7 @@ func newCacheOptions(b *fields.Object, c *apitype.Cache) *state.Cache {
 	return out
 }
 
-// parseParams reads true or a list of indexes of arguments.
+// parseParams parses true or a list of argument indexes.
 func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Params {
 	p := &state.Params{}
 	if json.Unmarshal(raw, &p.All) == nil && p.All {
@@ -88,7 +88,8 @@ func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Par
 	return p
 }
 
-// checkWaitFor gives the indexes of the arguments whose handles must be final before the start.
+// checkWaitFor validates and returns the indexes of the arguments whose handles must be final
+// before the run starts.
 func checkWaitFor(b *fields.Object, indexes []int) []int {
 	if len(indexes) > maxWaitFor || slices.ContainsFunc(indexes, func(i int) bool { return i < 0 || i >= 100 }) {
 		b.Invalid("waitFor", "the places of arguments, counted from 0")

@@ -11,12 +11,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// planFields are the options of a schedule: their names in JSON, and in state.Plan.
+// planFields maps the JSON names of schedule options to their fields in state.Plan.
 var planFields = map[string][]string{"cron": {"Cron", "Every"}, "every": {"Cron", "Every"}, "timezone": {"Zone"}, "overlap": {"Overlap"}, "catchUp": {"CatchUp"},
 	"jitter": {"Jitter"}, "requires": {"Requires"}, "priority": {"Priority"}, "labels": {"Labels"}, "calendar": {"Calendar"}, "freeDay": {"FreeDay"}}
 
 // ParsePlan converts the options of a schedule, which were decoded from b, and records their
-// problems in b. given names the fields of the plan that b sets. The scheduler validates the timing.
+// problems in b. given names the fields of the plan that b sets. The scheduler validates the
+// timing.
 func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, given []string) {
 	for field, names := range planFields {
 		if b.Raw(field) != nil {

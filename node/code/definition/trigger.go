@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxWatched is how many patterns or workflows a trigger may name.
+// maxWatched is the maximum number of patterns or workflows in a trigger.
 const maxWatched = 100
 
 // ParseSource decodes and validates the trigger of a definition. It returns nil if there is none.

@@ -15,14 +15,16 @@ import (
 	"strings"
 )
 
-// Folders that packages are made of: members of a workspace, and what requirements name by a path. They become wheels on the machine of the client.
+// Local package directories are workspace members and requirements given by path. They are built
+// into wheels on the client's machine.
 
-// folderLine matches a requirement that may be a folder, with its marker.
-var folderLine = regexp.MustCompile(`(?m)^[ \t]*(?:(?:-e|--editable)[ \t=]+)?(?:file://)?([./][^\s;\[#]*)([ \t]*;[^\n\\]*)?[ \t\r]*\\?$`)
+// localDirLine matches a requirement that may be a directory, with its marker.
+var localDirLine = regexp.MustCompile(`(?m)^[ \t]*(?:(?:-e|--editable)[ \t=]+)?(?:file://)?([./][^\s;\[#]*)([ \t]*;[^\n\\]*)?[ \t\r]*\\?$`)
 
-// folders are the directories that a text like requirements.txt names, without the project itself.
-func folders(dir string, text []byte) (all []string) {
-	for _, found := range folderLine.FindAllSubmatch(text, -1) {
+// localDirs returns the directories named in requirements.txt-style text, excluding the project
+// itself.
+func localDirs(dir string, text []byte) (all []string) {
+	for _, found := range localDirLine.FindAllSubmatch(text, -1) {
 		folder := absolute(dir, string(found[1]))
 		if info, err := os.Stat(folder); err == nil && info.IsDir() && folder != filepath.Clean(dir) && !slices.Contains(all, folder) {
 			all = append(all, folder)
@@ -38,15 +40,16 @@ func absolute(dir, name string) string {
 	return filepath.Join(dir, filepath.FromSlash(name))
 }
 
-// withWheels replaces the folders in a text like requirements.txt by wheels of them, which are written to a directory.
-func (t tool) withWheels(ctx context.Context, text []byte, to string) ([]byte, error) {
-	for _, folder := range folders(t.dir, text) {
+// withWheels replaces the directories in requirements.txt-style text with wheels built from them,
+// which are written to the directory to.
+func (t uvTool) withWheels(ctx context.Context, text []byte, to string) ([]byte, error) {
+	for _, folder := range localDirs(t.dir, text) {
 		wheel, err := t.build(ctx, folder, to)
 		if err != nil {
 			return nil, err
 		}
-		text = folderLine.ReplaceAllFunc(text, func(line []byte) []byte {
-			parts := folderLine.FindSubmatch(line)
+		text = localDirLine.ReplaceAllFunc(text, func(line []byte) []byte {
+			parts := localDirLine.FindSubmatch(line)
 			if absolute(t.dir, string(parts[1])) != folder {
 				return line
 			}
@@ -56,19 +59,22 @@ func (t tool) withWheels(ctx context.Context, text []byte, to string) ([]byte, e
 	return text, nil
 }
 
-// maxSource is how large the files are that can say what a project requires, and maxCopied how many bytes of a project are copied before only its code is.
+// maxSource is the maximum size of a file that can declare a project's requirements. maxCopied is
+// how many bytes of a project are copied before only source files are.
 const maxSource, maxCopied = 10 << 20, 100 << 20
 
-// code are the endings of files that a build may need.
-var code = []string{"", ".py", ".toml", ".cfg", ".txt", ".in", ".md", ".rst", ".pyx", ".c", ".cc", ".cpp", ".h"}
+// sourceExts lists the extensions of files that a build may need.
+var sourceExts = []string{"", ".py", ".toml", ".cfg", ".txt", ".in", ".md", ".rst", ".pyx", ".c", ".cc", ".cpp", ".h"}
 
-// counts tells whether a file can say what the project itself requires, after so many bytes of others: there may be any amount of data beside the code.
-func counts(name string, size, copied int64) bool {
-	return size <= maxSource && (copied <= maxCopied || slices.Contains(code, filepath.Ext(name)))
+// shouldCopy reports whether a file may declare the project's own requirements, given the bytes
+// already copied. A project may contain any amount of data besides its code.
+func shouldCopy(name string, size, copied int64) bool {
+	return size <= maxSource && (copied <= maxCopied || slices.Contains(sourceExts, filepath.Ext(name)))
 }
 
-// build makes a wheel of a folder, and returns its file. Tools leave files beside the code that they build, so they get a copy.
-func (t tool) build(ctx context.Context, folder, to string) (string, error) {
+// build builds a wheel from a directory and returns its path. It builds from a copy, because build
+// tools leave files next to the source.
+func (t uvTool) build(ctx context.Context, folder, to string) (string, error) {
 	copied, err := os.MkdirTemp(to, "source-*")
 	if err != nil {
 		return "", err
@@ -79,7 +85,7 @@ func (t tool) build(ctx context.Context, folder, to string) (string, error) {
 	}
 	size := int64(0)
 	err = walk(folder, func(name string, info fs.FileInfo) error {
-		if folder == filepath.Clean(t.dir) && !counts(name, info.Size(), size) {
+		if folder == filepath.Clean(t.dir) && !shouldCopy(name, info.Size(), size) {
 			return nil
 		}
 		size += info.Size()
@@ -92,7 +98,7 @@ func (t tool) build(ctx context.Context, folder, to string) (string, error) {
 		}
 		return err
 	})
-	if _, missing := os.Stat(filepath.Join(copied, "pyproject.toml")); err == nil && missing != nil { // setup.cfg alone is enough for us
+	if _, missing := os.Stat(filepath.Join(copied, "pyproject.toml")); err == nil && missing != nil { // also support projects with only setup.cfg
 		err = os.WriteFile(filepath.Join(copied, "pyproject.toml"), []byte("[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"), 0o600)
 	}
 	if err == nil {
@@ -111,7 +117,8 @@ func (t tool) build(ctx context.Context, folder, to string) (string, error) {
 	return made[0], nil
 }
 
-// walk visits the files of a folder that a package may be made of: no hidden ones, and none that tools leave there.
+// walk visits the files of a directory that may be part of a package, skipping hidden directories
+// and build artifacts.
 func walk(folder string, visit func(name string, info fs.FileInfo) error) error {
 	return filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
@@ -128,7 +135,7 @@ func walk(folder string, visit func(name string, info fs.FileInfo) error) error 
 			}
 			return nil
 		}
-		info, err := os.Stat(path) // of what a link leads to
+		info, err := os.Stat(path) // follows symlinks
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 			return nil
 		}
@@ -139,7 +146,7 @@ func walk(folder string, visit func(name string, info fs.FileInfo) error) error 
 	})
 }
 
-// digest changes whenever a file of a folder does.
+// digest returns a hash that changes whenever a file in the directory does.
 func digest(folder string) []byte {
 	sum := sha256.New()
 	err := walk(folder, func(name string, _ fs.FileInfo) error {
@@ -153,5 +160,5 @@ func digest(folder string) []byte {
 		fmt.Fprintf(sum, "%q %x\n", name, content.Sum(nil))
 		return err
 	})
-	return fmt.Appendf(nil, "%s %v\n", hex.EncodeToString(sum.Sum(nil)), err) // building it will fail, too
+	return fmt.Appendf(nil, "%s %v\n", hex.EncodeToString(sum.Sum(nil)), err) // on error, the build will fail too
 }

@@ -18,13 +18,15 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// tool is uv on the machine of the client. It runs in the directory of the project, whose settings it reads.
-type tool struct{ dir string }
+// uvTool runs uv on the client's machine, in the project directory, so that uv reads the project's
+// settings.
+type uvTool struct{ dir string }
 
-func (t tool) run(ctx context.Context, input string, args ...string) ([]byte, error) {
+func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "uv", append([]string{"--quiet", "--color", "never"}, args...)...)
 	cmd.Dir, cmd.Stdin = t.dir, strings.NewReader(input)
-	// The same files give the same wheel, and a folder is built without the tags of Git, which may have its version.
+	// Make wheels reproducible, and supply a version, because a directory is built without the Git
+	// tags that may define it.
 	cmd.Env = append([]string{"SOURCE_DATE_EPOCH=315532800", "SETUPTOOLS_SCM_PRETEND_VERSION=0+unknown"}, cmd.Environ()...)
 	var errText bytes.Buffer
 	cmd.Stderr = &errText
@@ -38,16 +40,16 @@ func (t tool) run(ctx context.Context, input string, args ...string) ([]byte, er
 	return out, nil
 }
 
-// request says which packages to choose wheels of: those of a file, or of a text like requirements.txt.
+// request lists the packages to choose wheels for, as a file or as requirements.txt-style text.
 type request struct {
-	file, text string
-	args       []string
-	made       string // the directory of wheels that were made for the deployment
-	without    string // the wheel of the project itself, whose code is sent anyway
+	file, text   string
+	args         []string
+	builtDir     string // directory of the wheels built for the deployment
+	projectWheel string // omitted, because the project's code is sent anyway
 }
 
-// choose finds a wheel of each package that runs on a kind of nodes.
-func (t tool) choose(ctx context.Context, kind Target, r request) ([]Wheel, error) {
+// choose finds, for each package, a wheel that runs on the given kind of node.
+func (t uvTool) choose(ctx context.Context, kind Target, r request) ([]Wheel, error) {
 	platform, err := platformOf(kind.Platform)
 	if err != nil {
 		return nil, err
@@ -77,15 +79,15 @@ func (t tool) choose(ctx context.Context, kind Target, r request) ([]Wheel, erro
 	}
 	var all []Wheel
 	for _, p := range lock.Packages {
-		if p.Directory.Path == "." || p.Name == "coflux-node" { // the code of the project is sent anyway, and each node has our package
+		if p.Directory.Path == "." || p.Name == "coflux-node" { // the project's code is sent anyway, and every node has the SDK
 			continue
 		}
 		if file := p.Archive.Path; strings.HasSuffix(file, ".whl") {
-			if file = absolute(t.dir, file); file == r.without {
+			if file = absolute(t.dir, file); file == r.projectWheel {
 				continue
 			}
 			w := Wheel{Name: filepath.Base(file), Key: p.Archive.Hashes.SHA256, Sources: []string{(&url.URL{Scheme: "file", Path: filepath.ToSlash(file)}).String()}}
-			if r.made != "" && strings.HasPrefix(file, r.made) {
+			if r.builtDir != "" && strings.HasPrefix(file, r.builtDir) {
 				if w.content, err = os.ReadFile(file); err != nil {
 					return nil, err
 				}
@@ -104,35 +106,36 @@ func (t tool) choose(ctx context.Context, kind Target, r request) ([]Wheel, erro
 		if len(found) == 0 {
 			return nil, fmt.Errorf("no registry has a wheel of %s: build one with 'uv build', name its folder in UV_FIND_LINKS, and require the package by its name", strings.TrimSpace(p.Name+" "+p.Version))
 		}
-		all = append(all, best(found))
+		all = append(all, bestWheel(found))
 	}
 	return all, nil
 }
 
-// best is one of several wheels of a package that all run on the node: one that was compiled for it before one for all machines.
-func best(found []Wheel) Wheel {
+// bestWheel picks one of a package's wheels, all of which run on the node. It prefers a
+// platform-specific wheel to a universal one.
+func bestWheel(found []Wheel) Wheel {
 	i := slices.IndexFunc(found, func(w Wheel) bool { return !strings.HasSuffix(w.Name, "-none-any.whl") })
 	chosen := found[max(i, 0)]
-	var near, far []string
+	var local, remote []string
 	for _, w := range found {
 		switch {
 		case w.Key != chosen.Key:
 		case strings.HasPrefix(w.Sources[0], "file:"):
-			near = append(near, w.Sources[0])
+			local = append(local, w.Sources[0])
 		default:
-			far = append(far, w.Sources[0])
+			remote = append(remote, w.Sources[0])
 		}
 	}
-	chosen.Sources = append(near, far...)
+	chosen.Sources = append(local, remote...)
 	return chosen
 }
 
-// glibcs are the versions 2.N of the GNU C library for which uv chooses wheels.
+// glibcs lists the minor versions (2.N) of glibc for which uv can choose wheels.
 var glibcs = []int{17, 28, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40}
 
-// platformOf is uv's name of a platform.
+// platformOf returns uv's name for a platform.
 func platformOf(platform string) (string, error) {
-	kind, library := split(platform)
+	kind, library := splitPlatform(platform)
 	machine, libc, _ := strings.Cut(kind, " ")
 	if machine != "x86_64" && machine != "aarch64" {
 		return "", fmt.Errorf("there are no packages for machines of type %s", cmp.Or(machine, "unknown"))

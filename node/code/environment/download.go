@@ -12,18 +12,18 @@ import (
 	"time"
 )
 
-// downloads reads URLs of the web and of this machine's disk. It uses the proxy that the environment names.
-func downloads() *http.Client {
+// downloadClient returns a client for web and file URLs. It uses the proxy set in the environment.
+func downloadClient() *http.Client {
 	t := &http.Transport{Proxy: http.ProxyFromEnvironment, ResponseHeaderTimeout: time.Minute}
 	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 	return &http.Client{Transport: t}
 }
 
-// Download writes the wheel into an open file, and checks that it is the right one.
+// Download writes the wheel to an open file and verifies its checksum.
 func (w Wheel) Download(ctx context.Context, to *os.File) error {
 	if w.content != nil {
 		_, err := to.Write(w.content)
-		return errors.Join(err, seek(to))
+		return errors.Join(err, rewind(to))
 	}
 	var failed []error
 	for _, source := range w.Sources {
@@ -41,16 +41,16 @@ func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
 	if err != nil {
 		return err
 	}
-	w.logins.add(req)
-	res, err := downloads().Do(req)
+	w.creds.authorize(req)
+	res, err := downloadClient().Do(req)
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
 	if res.StatusCode == http.StatusUnauthorized {
-		if stored := w.logins.fromStore(ctx, req.URL); len(stored) > 0 {
+		if stored := w.creds.fromStore(ctx, req.URL); len(stored) > 0 {
 			req.Header = stored.Clone()
-			if res, err = downloads().Do(req); err != nil {
+			if res, err = downloadClient().Do(req); err != nil {
 				return err
 			}
 			defer res.Body.Close()
@@ -62,7 +62,7 @@ func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
 	if res.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s answers %s", source, res.Status)
 	}
-	if err := errors.Join(to.Truncate(0), seek(to)); err != nil {
+	if err := errors.Join(to.Truncate(0), rewind(to)); err != nil {
 		return err
 	}
 	sum := sha256.New()
@@ -72,10 +72,10 @@ func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
 	if got := hex.EncodeToString(sum.Sum(nil)); got != w.Key {
 		return fmt.Errorf("%s has the SHA-256 %s instead of %s", source, got, w.Key)
 	}
-	return seek(to)
+	return rewind(to)
 }
 
-func seek(to *os.File) error {
+func rewind(to *os.File) error {
 	_, err := to.Seek(0, io.SeekStart)
 	return err
 }

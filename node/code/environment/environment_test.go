@@ -68,7 +68,7 @@ func TestTheVersionOfPythonAsAMarker(t *testing.T) {
 	for needs, want := range map[string]string{
 		"": "", ">=3.11": "; python_full_version >= '3.11'", ">= 3.10, <3.13,!=3.12.*": "; python_full_version >= '3.10' and python_full_version < '3.13' and python_full_version != '3.12.*'",
 	} {
-		if got := condition(needs); got != want {
+		if got := pythonMarker(needs); got != want {
 			t.Errorf("%q: %q", needs, got)
 		}
 	}
@@ -110,7 +110,7 @@ func TestWhereAProjectNamesItsPackages(t *testing.T) {
 		}
 		got := "nil"
 		if s != nil {
-			got = s.From + " " + s.needs
+			got = s.From + " " + s.requiresPython
 		}
 		if err != nil {
 			got = err.Error()
@@ -145,7 +145,8 @@ func TestAFileThatRequirementsNameCounts(t *testing.T) {
 	}
 }
 
-// What only the build of a project can tell may stand in other files, and a change there is a change of the packages.
+// What only the build of a project can tell may stand in other files, and a change there is a
+// change of the packages.
 func TestFilesThatABuildReadsCount(t *testing.T) {
 	t.Parallel()
 	dir, locks := t.TempDir(), map[string]bool{}
@@ -176,7 +177,7 @@ func TestWhatABuildMayNeed(t *testing.T) {
 	}{
 		{"data/1.png", 1000, 0, true}, {"model.bin", maxSource + 1, 0, false}, {"data/2.png", 1000, maxCopied + 1, false}, {"src/shop/__init__.py", 10, maxCopied + 1, true}, {"VERSION", 10, maxCopied + 1, true},
 	} {
-		if got := counts(c.name, c.size, c.copied); got != c.want {
+		if got := shouldCopy(c.name, c.size, c.copied); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

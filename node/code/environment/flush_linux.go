@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flush writes everything to the disk that a directory lies on, so that a power cut leaves no environment that only looks whole.
+// flush syncs the file system that contains dir, so that a power failure cannot leave an
+// environment that only appears complete.
 func flush(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {

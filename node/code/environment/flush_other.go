@@ -2,5 +2,5 @@
 
 package environment
 
-// flush does nothing: nodes run on Linux alone.
+// flush does nothing, because nodes run only on Linux.
 func flush(string) error { return nil }

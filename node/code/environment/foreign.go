@@ -18,10 +18,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// Files of other tools that name packages. Poetry's and pipenv's are read, and so is what only the build of the project can tell. For others, the error says
-// which command makes a requirements.txt.
+// This file handles other tools' dependency files. It reads those of Poetry and pipenv, and
+// dependencies that only a build of the project reveals. For the others, the error names the
+// command that generates a requirements.txt.
 
-// pyproject is what pyproject.toml says about packages.
+// pyproject holds the dependency settings of pyproject.toml.
 type pyproject struct {
 	Project struct {
 		Dependencies, Dynamic []string
@@ -33,36 +34,38 @@ type pyproject struct {
 	}
 }
 
-// Readers of packages that uv does not read by itself.
+// Readers for dependency formats that uv does not read itself.
 const (
 	byPoetry = "poetry"
 	byBuild  = "build"
 	byPipenv = "pipenv"
 )
 
-var installs = regexp.MustCompile(`(?m)^[^#\n]*\binstall_requires\s*=`)
+var installRequires = regexp.MustCompile(`(?m)^[^#\n]*\binstall_requires\s*=`)
 
-// unread are the files that name packages and are not read, with the command that makes one of them that is.
-var unread = []UnreadError{
+// unsupportedFiles lists the dependency files that are not read, each with the command that
+// converts it to one that is.
+var unsupportedFiles = []UnreadError{
 	{"Pipfile", "pipenv lock"},
 	{"environment.yml", "conda run -n NAME pip list --format freeze > requirements.txt"},
 	{"environment.yaml", "conda run -n NAME pip list --format freeze > requirements.txt"},
 }
 
-// UnreadError is about a file that names packages and is not read.
+// UnreadError reports a dependency file in an unsupported format.
 type UnreadError struct{ File, Command string }
 
 func (e *UnreadError) Error() string {
 	return e.File + " names the packages of the project, and is not read"
 }
 
-// findForeign looks for packages where other tools name them. It returns nil if there are none.
+// findForeign searches for dependencies in the files of other tools. It returns nil if there are
+// none.
 func findForeign(dir string, p pyproject) (*Source, error) {
 	read := func(name string) string {
-		text, _ := decode.File(filepath.Join(dir, name)) // one that cannot be read is refused by its tool
+		text, _ := decode.File(filepath.Join(dir, name)) // an unreadable file is refused by its tool
 		return text
 	}
-	// The files of the patterns are those that can say which packages there are.
+	// The patterns match the files that can declare dependencies.
 	source := func(from, reader string, patterns ...string) *Source {
 		var text strings.Builder
 		for _, pattern := range patterns {
@@ -88,14 +91,14 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 		return source(from, byPoetry, "pyproject.toml", "poetry.lock"), nil
 	case slices.Contains(p.Project.Dynamic, "dependencies"):
 		return byBuilding("pyproject.toml"), nil
-	case installs.MatchString(read("setup.py")):
+	case installRequires.MatchString(read("setup.py")):
 		return byBuilding("setup.py"), nil
-	case installs.MatchString(read("setup.cfg")):
+	case installRequires.MatchString(read("setup.cfg")):
 		return byBuilding("setup.cfg"), nil
 	case read("Pipfile.lock") != "":
 		return source("Pipfile.lock", byPipenv, "Pipfile.lock"), nil
 	}
-	for _, one := range unread {
+	for _, one := range unsupportedFiles {
 		if _, err := os.Stat(filepath.Join(dir, one.File)); err == nil {
 			return nil, &one
 		}
@@ -103,21 +106,22 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 	return nil, nil
 }
 
-// poetryScript has Poetry's own library translate its requirements.
+// poetryScript translates Poetry's requirements with Poetry's own library.
 const poetryScript = `import json, sys
 from poetry.core.factory import Factory
 package = Factory().create_poetry(sys.argv[1]).package
 print(json.dumps({"requires": [each.to_pep_508() for each in package.requires if not each.is_optional()], "python": str(package.python_constraint)}))`
 
-// foreign reads the packages of a project that uv does not read by itself. Files that uv needs for it are written to a directory.
-func (s *Source) foreign(ctx context.Context, t tool, to string) (r request, locked map[string]bool, err error) {
+// foreign reads project dependencies that uv does not read itself. Files that uv needs for them are
+// written to the directory to.
+func (s *Source) foreign(ctx context.Context, t uvTool, to string) (r request, locked map[string]bool, err error) {
 	switch s.reader {
 	case byBuild:
 		wheel, err := t.build(ctx, s.dir, to)
 		if err != nil {
 			err = fmt.Errorf("the packages are known only when the project is built: %w; or write them to requirements.txt", err)
 		}
-		return request{text: filepath.ToSlash(wheel), without: wheel}, nil, err
+		return request{text: filepath.ToSlash(wheel), projectWheel: wheel}, nil, err
 	case byPipenv:
 		return s.pipenv()
 	}
@@ -125,17 +129,17 @@ func (s *Source) foreign(ctx context.Context, t tool, to string) (r request, loc
 	if err != nil {
 		return r, nil, err
 	}
-	var said struct {
+	var listed struct {
 		Requires []string
 		Python   string
 	}
-	if err := json.Unmarshal(out, &said); err != nil {
+	if err := json.Unmarshal(out, &listed); err != nil {
 		return r, nil, fmt.Errorf("poetry-core has not listed the packages: %w", err)
 	}
-	if said.Python != "*" {
-		s.needs = said.Python
+	if listed.Python != "*" {
+		s.requiresPython = listed.Python
 	}
-	r.text = strings.Join(said.Requires, "\n")
+	r.text = strings.Join(listed.Requires, "\n")
 	var lock struct {
 		Package []struct {
 			Name, Version string
@@ -156,7 +160,7 @@ func (s *Source) foreign(ctx context.Context, t tool, to string) (r request, loc
 	}
 	var pins strings.Builder
 	for name, all := range versions {
-		if len(all) == 1 { // of several, each is for other versions of Python
+		if len(all) == 1 { // multiple versions are for different Python versions
 			fmt.Fprintf(&pins, "%s==%s\n", name, all[0])
 		}
 	}
@@ -165,7 +169,7 @@ func (s *Source) foreign(ctx context.Context, t tool, to string) (r request, loc
 	return r, locked, os.WriteFile(file, []byte(pins.String()), 0o600)
 }
 
-// pipenv reads Pipfile.lock, which has every package with its version.
+// pipenv reads Pipfile.lock, which lists every package with its version.
 func (s *Source) pipenv() (r request, locked map[string]bool, err error) {
 	text, err := decode.File(filepath.Join(s.dir, s.From))
 	if err != nil {

@@ -16,45 +16,48 @@ import (
 	"github.com/jdx/go-netrc"
 )
 
-// logins are the names and passwords for private registries. uv finds them by itself when it chooses packages, but leaves them out of the addresses that it writes. They are looked for
-// where uv's documentation says (https://docs.astral.sh/uv/concepts/authentication/http): in the addresses of indexes, in the variables of named ones, in .netrc, and in uv's own store.
-type logins struct {
+// credentials holds the user names and passwords for private registries. uv finds them itself when
+// it chooses packages, but omits them from the URLs that it writes. They are read from the places
+// in uv's documentation (https://docs.astral.sh/uv/concepts/authentication/http): index URLs, the
+// variables of named indexes, .netrc, and uv's own store.
+type credentials struct {
 	hosts map[string]*url.Userinfo // by scheme and host
 	netrc *netrc.Netrc             // may be nil
-	tool  tool
+	tool  uvTool
 
 	mu     sync.Mutex
-	stored map[string]http.Header // what uv has said, by scheme and host
+	stored map[string]http.Header // uv's responses, by scheme and host
 }
 
 var (
-	withLogin    = regexp.MustCompile(`https?://[^\s"'<>]+@[^\s"'<>]+`)
-	variable     = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)
-	notInEnvName = regexp.MustCompile(`[^A-Za-z0-9]`)
+	urlWithUserinfo = regexp.MustCompile(`https?://[^\s"'<>]+@[^\s"'<>]+`)
+	variable        = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)
+	notInEnvName    = regexp.MustCompile(`[^A-Za-z0-9]`)
 )
 
-// indexVariables are those in which uv takes addresses of indexes and folders.
+// indexVariables lists the environment variables from which uv reads index URLs and directories.
 var indexVariables = []string{"UV_INDEX", "UV_DEFAULT_INDEX", "UV_INDEX_URL", "UV_EXTRA_INDEX_URL", "UV_FIND_LINKS"}
 
-// findLogins looks for the logins that hold in the directory of a project, and for those in the text that names its packages.
-func findLogins(t tool, packages []byte) *logins {
-	l := &logins{hosts: map[string]*url.Userinfo{}, tool: t, stored: map[string]http.Header{}}
+// findCredentials collects the credentials that apply in a project's directory and those in the
+// text that lists its packages.
+func findCredentials(t uvTool, packages []byte) *credentials {
+	l := &credentials{hosts: map[string]*url.Userinfo{}, tool: t, stored: map[string]http.Header{}}
 	texts := []string{string(packages)}
 	for _, name := range indexVariables {
 		texts = append(texts, os.Getenv(name))
 	}
-	for _, file := range settingsOf(t.dir) {
-		text, _ := os.ReadFile(file) // uv says what is wrong with it
+	for _, file := range settingsFiles(t.dir) {
+		text, _ := os.ReadFile(file) // uv reports any problem with it
 		texts = append(texts, string(text))
-		l.named(text)
+		l.addNamedIndexes(text)
 	}
 	for _, field := range strings.Fields(os.Getenv("UV_INDEX")) {
 		if name, address, named := strings.Cut(field, "="); named && !strings.Contains(name, "/") {
-			l.variables(name, address)
+			l.addFromEnv(name, address)
 		}
 	}
 	for _, text := range texts {
-		for _, address := range withLogin.FindAllString(text, -1) {
+		for _, address := range urlWithUserinfo.FindAllString(text, -1) {
 			address = variable.ReplaceAllStringFunc(address, func(v string) string { return os.Getenv(strings.Trim(v, "${}")) })
 			if u, err := url.Parse(address); err == nil && u.User != nil {
 				l.hosts[hostOf(u)] = u.User
@@ -65,12 +68,12 @@ func findLogins(t tool, packages []byte) *logins {
 	if home, err := os.UserHomeDir(); file == "" && err == nil {
 		file = filepath.Join(home, ".netrc")
 	}
-	l.netrc, _ = netrc.Parse(file) // most people have none
+	l.netrc, _ = netrc.Parse(file) // most users have none
 	return l
 }
 
-// settingsOf are the files with uv's settings that hold in a directory.
-func settingsOf(dir string) []string {
+// settingsFiles returns the uv settings files that apply in a directory.
+func settingsFiles(dir string) []string {
 	files := []string{"/etc/uv/uv.toml"}
 	if config, err := os.UserConfigDir(); err == nil {
 		files = append(files, filepath.Join(config, "uv", "uv.toml"))
@@ -80,8 +83,8 @@ func settingsOf(dir string) []string {
 
 type namedIndex struct{ Name, URL string }
 
-// named takes over the logins of the indexes that settings name.
-func (l *logins) named(settings []byte) {
+// addNamedIndexes adds the credentials of the indexes named in settings.
+func (l *credentials) addNamedIndexes(settings []byte) {
 	var s struct {
 		Index []namedIndex
 		Tool  struct{ UV struct{ Index []namedIndex } }
@@ -90,12 +93,12 @@ func (l *logins) named(settings []byte) {
 		return
 	}
 	for _, index := range append(s.Index, s.Tool.UV.Index...) {
-		l.variables(index.Name, index.URL)
+		l.addFromEnv(index.Name, index.URL)
 	}
 }
 
-// variables takes over UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD.
-func (l *logins) variables(name, address string) {
+// addFromEnv adds the credentials in UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD.
+func (l *credentials) addFromEnv(name, address string) {
 	prefix := "UV_INDEX_" + strings.ToUpper(notInEnvName.ReplaceAllString(name, "_"))
 	user, password := os.Getenv(prefix+"_USERNAME"), os.Getenv(prefix+"_PASSWORD")
 	if u, err := url.Parse(address); err == nil && name != "" && user+password != "" {
@@ -105,8 +108,8 @@ func (l *logins) variables(name, address string) {
 
 func hostOf(u *url.URL) string { return u.Scheme + "://" + u.Host }
 
-// add gives a request the login that is known for its address.
-func (l *logins) add(req *http.Request) {
+// authorize sets the credentials for the request's URL, if there are any.
+func (l *credentials) authorize(req *http.Request) {
 	if l == nil || req.URL.User != nil {
 		return
 	}
@@ -122,8 +125,9 @@ func (l *logins) add(req *http.Request) {
 	}
 }
 
-// fromStore asks uv for what 'uv auth login' has stored, once for each host. Versions that cannot say it have nothing.
-func (l *logins) fromStore(ctx context.Context, u *url.URL) http.Header {
+// fromStore queries uv, once per host, for the credentials that 'uv auth login' has stored.
+// Versions of uv that do not support the query yield none.
+func (l *credentials) fromStore(ctx context.Context, u *url.URL) http.Header {
 	if l == nil {
 		return nil
 	}
@@ -134,10 +138,10 @@ func (l *logins) fromStore(ctx context.Context, u *url.URL) http.Header {
 		return headers
 	}
 	var answer struct{ Headers http.Header }
-	question, err := json.Marshal(map[string]string{"uri": u.String()})
+	query, err := json.Marshal(map[string]string{"uri": u.String()})
 	if err == nil {
 		var out []byte
-		if out, err = l.tool.run(ctx, string(question), "auth", "helper", "--protocol", "bazel", "get"); err == nil {
+		if out, err = l.tool.run(ctx, string(query), "auth", "helper", "--protocol", "bazel", "get"); err == nil {
 			err = json.Unmarshal(bytes.TrimSpace(out), &answer)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// Wheels of a private registry are downloaded with the login that uv would use, wherever that stands. No other host gets it.
+// Wheels of a private registry are downloaded with the login that uv would use, wherever that
+// stands. No other host gets it.
 func TestWheelsOfPrivateRegistries(t *testing.T) {
 	content := []byte("a wheel")
 	sum := sha256.Sum256(content)
@@ -61,7 +62,7 @@ func TestWheelsOfPrivateRegistries(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer to.Close()
-			w := Wheel{Name: "shop.whl", Key: hex.EncodeToString(sum[:]), Sources: []string{registry.URL + "/files/shop.whl"}, logins: findLogins(tool{dir: dir}, []byte(c.packages))}
+			w := Wheel{Name: "shop.whl", Key: hex.EncodeToString(sum[:]), Sources: []string{registry.URL + "/files/shop.whl"}, creds: findCredentials(uvTool{dir: dir}, []byte(c.packages))}
 			err = w.Download(t.Context(), to)
 			if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 				t.Error(err)

@@ -24,30 +24,34 @@ import (
 // Fetch writes a blob to a new file.
 type Fetch func(ctx context.Context, key, path string) error
 
-// User is the Unix user that runs Python on a node. The packages of a deployment get no other rights, so this user installs them, too.
+// User is the Unix user that runs Python on a node. A deployment's packages must get no other
+// privileges, so this user also installs them.
 type User interface {
 	Command(ctx context.Context, program string, args ...string) *exec.Cmd
-	// MakeDir makes a directory of the user's in one of the node's, which becomes readable for all.
+	// MakeDir creates a directory owned by the user inside one owned by the node, which becomes
+	// world-readable.
 	MakeDir(dir string) error
-	// Remove removes a directory in which there may be files of the user.
+	// Remove removes a directory that may contain files owned by the user.
 	Remove(dir string) error
 }
 
-// Each environment has a directory of the node, which gets the file whole last. In it is the virtual environment, which belongs to the user.
+// Each environment has a directory owned by the node, in which completeMarker is written last. It
+// contains the virtual environment, which is owned by the user.
 const (
-	whole   = "coflux-whole"
-	virtual = "venv"
+	completeMarker = "coflux-whole"
+	venvDir        = "venv"
 )
 
-// FaultError says what is wrong with a Spec or its wheels, so that the person who deploys can mend it.
+// FaultError describes a defect in a Spec or its wheels, which the user who deploys can fix.
 type FaultError struct{ Reason string }
 
 func (e *FaultError) Error() string { return e.Reason }
 
 func fault(format string, args ...any) error { return &FaultError{fmt.Sprintf(format, args...)} }
 
-// Prepare makes an environment below dir from the wheels that a Spec names, unless it is there already, and returns its interpreter. It is based on
-// the node's own interpreter. Nothing but blobs is fetched.
+// Prepare builds an environment under dir from the wheels in a Spec, unless it already exists, and
+// returns its interpreter. The environment is based on the node's own interpreter. Only blobs are
+// fetched.
 func Prepare(ctx context.Context, base interpreter.Probe, as User, spec json.RawMessage, dir string, fetch Fetch) (string, error) {
 	var s Spec
 	if err := json.Unmarshal(spec, &s); err != nil {
@@ -61,11 +65,11 @@ func Prepare(ctx context.Context, base interpreter.Probe, as User, spec json.Raw
 		return "", fault("%v", err)
 	}
 	env := filepath.Join(dir, s.id(t, base))
-	python := interpreter.Of(filepath.Join(env, virtual))
-	if _, err := os.Stat(filepath.Join(env, whole)); err == nil {
+	python := interpreter.Of(filepath.Join(env, venvDir))
+	if _, err := os.Stat(filepath.Join(env, completeMarker)); err == nil {
 		return python, nil
 	}
-	if err := as.Remove(env); err != nil { // a node that was killed may have left a part of it
+	if err := as.Remove(env); err != nil { // a killed node may have left a partial environment
 		return "", fmt.Errorf("clear the environment: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -77,7 +81,8 @@ func Prepare(ctx context.Context, base interpreter.Probe, as User, spec json.Raw
 	return python, nil
 }
 
-// Sweep removes the environments below dir that none of these specs names. Prepare must not run meanwhile.
+// Sweep removes the environments under dir that none of the specs in used refers to. It must not
+// run concurrently with Prepare.
 func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) error {
 	keep := map[string]bool{}
 	for _, spec := range used {
@@ -85,7 +90,7 @@ func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) 
 		if err := json.Unmarshal(spec, &s); err != nil {
 			return fmt.Errorf("read what an environment is made of: %w", err)
 		}
-		if t, err := s.target(base.Release(), base.Platform); err == nil { // otherwise this node has never made it
+		if t, err := s.target(base.Release(), base.Platform); err == nil { // otherwise this node never built it
 			keep[s.id(t, base)] = true
 		}
 	}
@@ -101,11 +106,11 @@ func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) 
 	return err
 }
 
-// id names an environment by all that it is made of.
+// id returns an environment's name, a hash of all its inputs.
 func (s Spec) id(t Target, base interpreter.Probe) string {
 	of := []string{base.Executable, base.Release()}
-	for _, place := range t.Wheels {
-		of = append(of, s.Blobs[place])
+	for _, index := range t.Wheels {
+		of = append(of, s.Blobs[index])
 	}
 	slices.Sort(of)
 	sum := sha256.Sum256([]byte(strings.Join(of, "\n")))
@@ -118,17 +123,17 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	venv, cache := filepath.Join(env, virtual), filepath.Join(env, "cache") // on the same disk, so that files are linked and not copied
+	venv, cache := filepath.Join(env, venvDir), filepath.Join(env, "cache") // on the same disk, so that files are linked rather than copied
 	if err := errors.Join(os.Mkdir(env, 0o700), as.MakeDir(venv), as.MakeDir(cache), os.Chmod(tmp, 0o755)); err != nil {
 		return err
 	}
-	get := func(place int) (string, error) {
-		name := s.Names[place]
+	get := func(index int) (string, error) {
+		name := s.Names[index]
 		if name != path.Base(name) || !strings.HasSuffix(name, ".whl") {
 			return "", fault("%q in the Python environment is not the name of a wheel", name)
 		}
 		file := filepath.Join(tmp, name)
-		if err := fetch(ctx, s.Blobs[place], file); err != nil {
+		if err := fetch(ctx, s.Blobs[index], file); err != nil {
 			return "", fmt.Errorf("fetch %s: %w", name, err)
 		}
 		return file, os.Chmod(file, 0o644)
@@ -142,8 +147,8 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 		return err
 	}
 	install := []string{"pip", "install", "--no-deps", "--python", interpreter.Of(venv)}
-	for _, place := range t.Wheels {
-		wheel, err := get(place)
+	for _, index := range t.Wheels {
+		wheel, err := get(index)
 		if err != nil {
 			return err
 		}
@@ -170,10 +175,10 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 	if err := errors.Join(as.Remove(cache), flush(env)); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(env, whole), nil, 0o644)
+	return os.WriteFile(filepath.Join(env, completeMarker), nil, 0o644)
 }
 
-// extractTool takes the program uv out of its wheel.
+// extractTool extracts the uv binary from its wheel.
 func extractTool(wheel, to string) error {
 	files, err := zip.OpenReader(wheel)
 	if err != nil {
@@ -189,7 +194,7 @@ func extractTool(wheel, to string) error {
 		return err
 	}
 	defer from.Close()
-	syscall.ForkLock.RLock() // a process that is forked meanwhile would hold the file open for writing, and then it cannot be run
+	syscall.ForkLock.RLock() // a concurrent fork would keep the file open for writing, so it could not be run
 	defer syscall.ForkLock.RUnlock()
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
 	if err != nil {

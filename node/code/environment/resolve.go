@@ -19,27 +19,28 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// Wheel is a package as it is installed.
+// Wheel is an installable package file.
 type Wheel struct {
-	Name    string   // of its file
-	Key     string   // SHA-256, which is its key as a blob
-	Sources []string // URLs, the nearest first
-	Tool    bool     // it installs the others
-	content []byte   // of one that was made for the deployment
-	logins  *logins  // for Sources
+	Name    string       // file name
+	Key     string       // SHA-256, which is its key as a blob
+	Sources []string     // URLs, local ones first
+	Tool    bool         // it is uv, which installs the others
+	content []byte       // set if it was built for the deployment
+	creds   *credentials // for Sources
 }
 
-// Source is the file that says which packages a project needs.
+// Source is the file that lists a project's dependencies.
 type Source struct {
-	From   string // the name of the file
-	Lock   string // the SHA-256 of what counts in it
-	dir    string
-	needs  string // requires-python
-	reader string // of what uv does not read by itself
+	From           string // the name of the file
+	Lock           string // the SHA-256 of its relevant contents
+	dir            string
+	requiresPython string // requires-python
+	reader         string // set for formats that uv does not read itself
 }
 
-// Find looks for the file that names the packages of a project: uv.lock, requirements.txt, pyproject.toml, or one of another tool. It returns nil if there is
-// none, or if the project says that the nodes have its packages.
+// Find locates the file that lists a project's dependencies: uv.lock, requirements.txt,
+// pyproject.toml, or that of another tool. It returns nil if there is none, or if the project
+// declares that the nodes already have its packages.
 func Find(dir string) (*Source, error) {
 	var pyproject pyproject
 	_, err := toml.DecodeFile(filepath.Join(dir, "pyproject.toml"), &pyproject)
@@ -64,7 +65,7 @@ func Find(dir string) (*Source, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		for _, folder := range slices.Concat(folders(dir, []byte(clean)), members(dir, text)) {
+		for _, folder := range slices.Concat(localDirs(dir, []byte(clean)), members(dir, text)) {
 			text = append(text, digest(folder)...)
 		}
 		return newSource(dir, name, pyproject.Project.Python, text), nil
@@ -75,10 +76,11 @@ func Find(dir string) (*Source, error) {
 	return newSource(dir, "pyproject.toml", pyproject.Project.Python, []byte(strings.Join(pyproject.Project.Dependencies, "\n"))), nil
 }
 
-// script is the comment at the top of a single file that names its packages (PEP 723).
+// script matches the comment at the top of a single file that lists its dependencies (PEP 723).
 var script = regexp.MustCompile(`(?m)^# /// script\r?\n((?:#(?: .*)?\r?\n)+?)# ///\s*$`)
 
-// FindInScript looks for packages in a comment of a single file of Python. It returns nil if it names none.
+// FindInScript reads the dependencies from the comment in a single Python file. It returns nil if
+// there are none.
 func FindInScript(dir, name string) (*Source, error) {
 	text, err := decode.File(filepath.Join(dir, name))
 	if err != nil {
@@ -88,23 +90,24 @@ func FindInScript(dir, name string) (*Source, error) {
 	if found == nil {
 		return nil, nil
 	}
-	var about struct {
+	var metadata struct {
 		Dependencies []string
 		Python       string `toml:"requires-python"`
 	}
-	if err := toml.Unmarshal(regexp.MustCompile(`(?m)^# ?`).ReplaceAll(found[1], nil), &about); err != nil {
+	if err := toml.Unmarshal(regexp.MustCompile(`(?m)^# ?`).ReplaceAll(found[1], nil), &metadata); err != nil {
 		return nil, fmt.Errorf("read the packages of %s: %w", name, err)
 	}
-	if len(about.Dependencies) == 0 {
+	if len(metadata.Dependencies) == 0 {
 		return nil, nil
 	}
-	return newSource(dir, name, about.Python, found[1]), nil
+	return newSource(dir, name, metadata.Python, found[1]), nil
 }
 
-// member matches the folder of a package in uv.lock that comes from no registry.
+// member matches the directory of a package in uv.lock that does not come from a registry.
 var member = regexp.MustCompile(`(?m)^source = \{ (?:editable|directory) = "([^"]+)" \}`)
 
-// members are the folders of the packages in a uv.lock that are built from the disk, without the project itself.
+// members returns the directories of the packages in a uv.lock that are built from local source,
+// excluding the project itself.
 func members(dir string, lock []byte) (all []string) {
 	for _, found := range member.FindAllSubmatch(lock, -1) {
 		if folder := absolute(dir, string(found[1])); folder != filepath.Clean(dir) {
@@ -116,16 +119,17 @@ func members(dir string, lock []byte) (all []string) {
 
 var includes = regexp.MustCompile(`(?m)^\s*(?:-[rc]|--requirement|--constraint)[\s=]+(\S+)`)
 
-// itself matches a line that names the project itself, as "-e ." does.
-var itself = regexp.MustCompile(`(?m)^\s*(?:(?:-e|--editable)[\s=]*)?\.(?:\[[^\]]*\])?\s*$`)
+// selfRequirement matches a line that refers to the project itself, such as "-e .".
+var selfRequirement = regexp.MustCompile(`(?m)^\s*(?:(?:-e|--editable)[\s=]*)?\.(?:\[[^\]]*\])?\s*$`)
 
-// withIncluded adds the files that a requirements.txt names, as they count, too. uv will say if one is missing.
+// withIncluded appends the files that a requirements.txt refers to, because they affect the result
+// too. uv reports any that are missing.
 func withIncluded(dir string, text []byte) []byte {
 	var files []string
 	for _, file := range includes.FindAllSubmatch(text, -1) {
 		files = append(files, string(file[1]))
 	}
-	if itself.Match(text) {
+	if selfRequirement.Match(text) {
 		files = append(files, "pyproject.toml", "setup.cfg", "setup.py")
 	}
 	for _, file := range files {
@@ -135,14 +139,14 @@ func withIncluded(dir string, text []byte) []byte {
 	return text
 }
 
-func newSource(dir, name, needs string, text []byte) *Source {
-	sum := sha256.Sum256(slices.Concat([]byte(needs+"\n"), text))
-	return &Source{From: name, Lock: hex.EncodeToString(sum[:]), dir: dir, needs: needs}
+func newSource(dir, name, requiresPython string, text []byte) *Source {
+	sum := sha256.Sum256(slices.Concat([]byte(requiresPython+"\n"), text))
+	return &Source{From: name, Lock: hex.EncodeToString(sum[:]), dir: dir, requiresPython: requiresPython}
 }
 
-// Resolve chooses the wheels for all kinds of nodes. A package without one is an error that names it.
+// Resolve chooses the wheels for all kinds of nodes. If a package has no wheel, the error names it.
 func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, error) {
-	t := tool{dir: s.dir}
+	t := uvTool{dir: s.dir}
 	version, err := t.run(ctx, "", "--version")
 	if err != nil {
 		return nil, nil, err
@@ -160,11 +164,11 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
 	}
-	chosen := make([][]Wheel, len(kinds)) // uv comes first; none for a kind that requires-python leaves out
+	chosen := make([][]Wheel, len(kinds)) // uv comes first; empty for a kind that requires-python excludes
 	group, ctx := errgroup.WithContext(ctx)
 	for i, kind := range kinds {
 		group.Go(func() error {
-			installer, err := t.choose(ctx, kind, request{text: "uv==" + words[1] + condition(s.needs)})
+			installer, err := t.choose(ctx, kind, request{text: "uv==" + words[1] + pythonMarker(s.requiresPython)})
 			if err != nil {
 				return fmt.Errorf("uv cannot be installed for %s: %w", kind, err)
 			}
@@ -193,17 +197,17 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if err != nil {
 		return nil, nil, err
 	}
-	known := findLogins(t, withIncluded(s.dir, text))
+	known := findCredentials(t, withIncluded(s.dir, text))
 	for i := range all {
-		all[i].logins = known
+		all[i].creds = known
 	}
 	if len(spec.Targets) == 0 {
-		return nil, nil, fmt.Errorf("the project requires Python %s, and the nodes have Python %s", s.needs, strings.Join(spec.Excluded, " and "))
+		return nil, nil, fmt.Errorf("the project requires Python %s, and the nodes have Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
 	}
 	return spec, all, nil
 }
 
-// advice says how to do without the nodes that hold a deployment up.
+// advice returns a hint on how to exclude the nodes that block a deployment.
 func (s *Source) advice(kinds []Target) string {
 	if slices.ContainsFunc(kinds, func(t Target) bool { return release(t.Python) != release(kinds[0].Python) }) {
 		return "; nodes with a Python that requires-python in pyproject.toml leaves out need no packages"
@@ -211,7 +215,7 @@ func (s *Source) advice(kinds []Target) string {
 	return ""
 }
 
-// spec names each wheel once.
+// spec builds a Spec that lists each wheel once.
 func (s *Source) spec(kinds []Target, chosen [][]Wheel) (spec *Spec, all []Wheel) {
 	spec = &Spec{From: s.From, Lock: s.Lock}
 	for i, kind := range kinds {
@@ -221,16 +225,16 @@ func (s *Source) spec(kinds []Target, chosen [][]Wheel) (spec *Spec, all []Wheel
 			}
 			continue
 		}
-		var places []int
+		var indexes []int
 		for _, w := range chosen[i] {
-			place := slices.Index(spec.Blobs, w.Key)
-			if place < 0 {
-				place = len(all)
+			index := slices.Index(spec.Blobs, w.Key)
+			if index < 0 {
+				index = len(all)
 				all, spec.Blobs, spec.Names = append(all, w), append(spec.Blobs, w.Key), append(spec.Names, w.Name)
 			}
-			places = append(places, place)
+			indexes = append(indexes, index)
 		}
-		kind.Tool, kind.Wheels = places[0], places[1:]
+		kind.Tool, kind.Wheels = indexes[0], indexes[1:]
 		spec.Targets = append(spec.Targets, kind)
 	}
 	return spec, all
@@ -242,11 +246,12 @@ var (
 	clauses  = regexp.MustCompile(`([~=!<>]+)\s*([\w.*]+)`)
 )
 
-// packages are what to choose wheels of, and their SHA-256, if the file has them.
-func (s *Source) packages(ctx context.Context, t tool, work string) (r request, locked map[string]bool, err error) {
+// packages returns the packages to choose wheels for, and their SHA-256 hashes if the file has
+// them.
+func (s *Source) packages(ctx context.Context, t uvTool, work string) (r request, locked map[string]bool, err error) {
 	if s.reader != "" {
 		r, locked, err = s.foreign(ctx, t, work)
-		r.made = work
+		r.builtDir = work
 		return r, locked, err
 	}
 	r.file = s.From
@@ -262,11 +267,11 @@ func (s *Source) packages(ctx context.Context, t tool, work string) (r request, 
 		text, err = t.run(ctx, "", "export", "--frozen", "--no-dev", "--no-emit-project", "--no-header", "--no-annotate", "--no-python-downloads")
 		r.text = string(text)
 	}
-	if err == nil && (s.From == "uv.lock" || s.From == "requirements.txt") && len(folders(s.dir, text)) > 0 {
+	if err == nil && (s.From == "uv.lock" || s.From == "requirements.txt") && len(localDirs(s.dir, text)) > 0 {
 		text, err = t.withWheels(ctx, text, work)
 		r.file, r.text = "", string(text)
 	}
-	r.made = work
+	r.builtDir = work
 	locked = map[string]bool{}
 	for _, hash := range hashes.FindAllSubmatch(text, -1) {
 		locked[string(hash[1])] = true
@@ -274,10 +279,11 @@ func (s *Source) packages(ctx context.Context, t tool, work string) (r request, 
 	return r, locked, err
 }
 
-// condition is requires-python as a marker: where it does not hold, uv chooses nothing.
-func condition(needs string) string {
+// pythonMarker converts requires-python to an environment marker. Where the marker is false, uv
+// chooses nothing.
+func pythonMarker(requiresPython string) string {
 	var all []string
-	for _, clause := range clauses.FindAllStringSubmatch(needs, -1) {
+	for _, clause := range clauses.FindAllStringSubmatch(requiresPython, -1) {
 		all = append(all, fmt.Sprintf("python_full_version %s '%s'", clause[1], clause[2]))
 	}
 	if len(all) == 0 {

@@ -47,7 +47,8 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 	}
 }
 
-// TestTheRealToolsMakeEnvironments chooses packages with the real uv, from a folder instead of a registry, and installs them as a node does.
+// TestTheRealToolsMakeEnvironments chooses packages with the real uv, from a folder instead of a
+// registry, and installs them as a node does.
 func TestTheRealToolsMakeEnvironments(t *testing.T) {
 	tools := os.Getenv("COFLUX_TEST_TOOLS")
 	if tools == "" {

@@ -10,13 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// deployedCode is code that is imported, or is being imported until ready is closed.
+// deployedCode is code that has been imported, or is being imported until ready is closed.
 type deployedCode struct {
 	ready       chan struct{}
 	environment []byte // of apitype.DeploymentCode
-	users       int    // requests that try it, and the node itself while it waits for the import
-	cancel      func() // ends the import
-	abandoned   bool   // cancel was called because nothing waited for the import any more
+	users       int    // requests that test it, plus the node while it awaits the import
+	cancel      func() // cancels the import
+	abandoned   bool   // cancel was called because no one was waiting any more
 	// The rest is set before ready is closed.
 	discovery pyexec.Discovery
 	size      int64
@@ -32,12 +32,13 @@ func (c *deployedCode) isReady() bool {
 	}
 }
 
-// use imports code, unless that is done or under way, and waits for the result. The import is ended if every ctx that waits for it has ended. The code
-// stays at least until release is called.
+// use imports code, unless the import is done or in progress, and waits for the result. The import
+// is canceled once the contexts of all waiters are done. The code stays loaded at least until
+// release is called.
 func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
 	name := state.CodeOf(code.Deployment, code.Bundle, code.Imports, code.Environment)
 	d.mu.Lock()
-	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not ended yet
+	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not exited yet
 		d.mu.Unlock()
 		select {
 		case <-c.ready:
@@ -82,13 +83,13 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 	return c, release, nil
 }
 
-// load imports code and offers it.
+// load imports code and declares its targets.
 func (d *deployments) load(ctx context.Context, name string, code apitype.DeploymentCode, c *deployedCode) {
 	view := d.n.Store.View()
 	end, err := d.takeovers.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
 	if err == nil {
 		defer end()
-		bug := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.bring(ctx, name, code) })
+		bug := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
 		err = errors.Join(err, bug)
 	}
 	c.err = err

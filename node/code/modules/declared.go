@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Declared gives the targets as a session declares them, each once, even if several modules import it.
+// Declared returns the targets as a session declares them, each once even if several modules import
+// it.
 func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 	for _, m := range d.Modules {
 		for _, t := range m.Targets {
@@ -29,14 +30,14 @@ func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 
 func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 	trigger := ""
-	if source, _ := definition.ParseSource(t.Trigger); source != nil { // registrable tells of errors
+	if source, _ := definition.ParseSource(t.Trigger); source != nil { // registrable reports errors
 		trigger = source.Digest()
 	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
 		Secrets: strings.Join(t.Secrets, " "), Limits: limitsOf(t), Needs: needsOf(t), Requires: t.Requires, Files: files, Trigger: trigger}
 }
 
-// needsOf are the resources that executions of a target need.
+// needsOf returns the resources that a target's executions need.
 func needsOf(t pyexec.Target) state.Amounts {
 	if len(t.Needs) == 0 {
 		return nil
@@ -48,7 +49,7 @@ func needsOf(t pyexec.Target) state.Amounts {
 	return needs
 }
 
-// limitsOf are the limits that executions of a target count for.
+// limitsOf returns the limits that a target's executions count toward.
 func limitsOf(t pyexec.Target) (limits []state.DeclaredLimit) {
 	for _, l := range t.Concurrency {
 		limit := state.DeclaredLimit{Name: l.Name, Most: l.Limit}

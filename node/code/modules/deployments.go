@@ -21,35 +21,35 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// The pauses before a node tries again to import deployed code that it could not import.
+// Bounds of the backoff before a node retries a failed import of deployed code.
 const (
-	firstRetry = 5 * time.Second
-	lastRetry  = 10 * time.Minute
+	minRetryDelay = 5 * time.Second
+	maxRetryDelay = 10 * time.Minute
 )
 
-// deployments serve the code that was deployed in the node's workspace.
+// deployments serves the code deployed in the node's workspace.
 type deployments struct {
 	n   *Modules
-	dir string // each code has a directory in it
+	dir string // contains one directory per code
 
 	takeovers *takeovers
 
-	preparing sync.Mutex // one environment at a time, as code may share one
+	preparing sync.Mutex // serializes environment builds, since code may share one
 
-	mu       sync.Mutex // guards the rest
-	codes    map[string]*deployedCode
-	troubles map[string]*trouble // code that could not be imported
+	mu         sync.Mutex // guards the rest
+	codes      map[string]*deployedCode
+	loadErrors map[string]*loadError // code that could not be imported
 }
 
-// trouble is the reason why a node cannot serve some code.
-type trouble struct {
-	why   string
-	again time.Time
-	pause time.Duration
+// loadError records why a node cannot serve some code.
+type loadError struct {
+	why     string
+	retryAt time.Time
+	backoff time.Duration
 }
 
-// bring fetches a bundle, unpacks it, and lets Python import its modules.
-func (d *deployments) bring(ctx context.Context, name string, code apitype.DeploymentCode) (found pyexec.Discovery, size int64, err error) {
+// fetchAndImport fetches a bundle, unpacks it, and imports its modules in Python.
+func (d *deployments) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode) (found pyexec.Discovery, size int64, err error) {
 	if err := d.n.startPool(ctx); err != nil {
 		return found, 0, err
 	}
@@ -63,8 +63,8 @@ func (d *deployments) bring(ctx context.Context, name string, code apitype.Deplo
 	}
 	defer content.Close()
 	dir := filepath.Join(d.dir, name)
-	// Other users of the machine have to know the name to find it.
-	if err := errors.Join(d.n.Disk.Room(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
+	// Other users of the machine cannot find it without its name.
+	if err := errors.Join(d.n.Disk.CheckSpace(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
 		return found, 0, fmt.Errorf("the bundle cannot be unpacked: %w", err)
 	}
 	if err := unpack(ctx, d.n.Disk, content, dir); err != nil {
@@ -72,24 +72,25 @@ func (d *deployments) bring(ctx context.Context, name string, code apitype.Deplo
 	}
 	found, err = d.n.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
 	if err != nil {
-		_ = os.RemoveAll(dir) // the next try does it again
+		_ = os.RemoveAll(dir) // the next attempt removes it too
 	}
 	var failed *pyexec.ImportError
-	if errors.As(err, &failed) { // people know the files by their names in the project
+	if errors.As(err, &failed) { // show file names relative to the project
 		failed.Reason = strings.ReplaceAll(failed.Reason, dir+"/", "")
 		failed.Traceback = strings.ReplaceAll(failed.Traceback, dir+"/", "")
 	}
 	return found, size, err
 }
 
-// environment makes the Python environment that code asks for, and gives its interpreter; "" if it asks for none.
+// environment builds the Python environment that code requires and returns its interpreter, or ""
+// if the code requires none.
 func (d *deployments) environment(ctx context.Context, spec []byte) (python string, err error) {
 	if spec == nil {
 		return "", nil
 	}
 	d.preparing.Lock()
 	defer d.preparing.Unlock()
-	ctx, done := d.n.Disk.WhileRoom(ctx)
+	ctx, done := d.n.Disk.CancelWhenFull(ctx)
 	defer done()
 	python, err = environment.Prepare(ctx, d.n.Pool.Interpreter(), d.n.Pool.User(), spec, d.environments(), d.fetchBlob)
 	if why := context.Cause(ctx); err != nil && errors.Is(why, blob.ErrFull) {
@@ -113,28 +114,29 @@ func (d *deployments) fetchBlob(ctx context.Context, key, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// follow serves the code that the workspace needs: the current versions, and older ones that runs have begun with.
+// follow serves the code that the workspace needs: the current versions, and older ones that runs
+// were started with.
 func (d *deployments) follow(ctx context.Context) {
 	swept := false
 	for ctx.Err() == nil {
 		view := d.n.Store.View().Watching()
-		again := time.Minute
+		interval := time.Minute
 		if workspace := d.n.ServedWorkspace(view); workspace != "" {
-			again = d.fetch(ctx, view, workspace)
+			interval = d.fetch(ctx, view, workspace)
 			d.drop(workspace)
-			if !swept && again == time.Minute { // all is served, so the rest was left by a crash
+			if !swept && interval == time.Minute { // everything is served, so the rest is left from a crash
 				swept = true
 				d.sweep()
 			}
 		}
-		wait, cancel := context.WithTimeout(ctx, again)
+		wait, cancel := context.WithTimeout(ctx, interval)
 		_ = view.Changed().Wait(wait)
 		cancel()
 	}
 }
 
-// needed gives the code that the node has to serve. Only the deployments are watched: if a version is neither current nor in use, nothing new can
-// use it.
+// needed returns the code that the node must serve. Only the deployments are watched, because
+// nothing new can use a version that is neither current nor in use.
 func (d *deployments) needed(v *state.View, workspace string) map[string]apitype.DeploymentCode {
 	needed := map[string]apitype.DeploymentCode{}
 	var uses map[string]int
@@ -152,37 +154,37 @@ func (d *deployments) needed(v *state.View, workspace string) map[string]apitype
 	return needed
 }
 
-// fetch imports missing code, all at once, and gives the time until the next call.
+// fetch imports missing code concurrently and returns the delay until the next call.
 func (d *deployments) fetch(ctx context.Context, view *state.View, workspace string) time.Duration {
 	needed := d.needed(view, workspace)
-	again, news := time.Minute, false
+	delay, changed := time.Minute, false
 	defer func() {
-		if news {
+		if changed {
 			d.n.declare()
 		}
 	}()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, code := range needed {
-		c, t := d.codes[name], d.troubles[name]
+		c, t := d.codes[name], d.loadErrors[name]
 		switch {
 		case c != nil && c.isReady():
 		case c != nil:
-			again = min(again, firstRetry)
-		case t != nil && time.Now().Before(t.again):
-			again = min(again, time.Until(t.again))
-		case d.leaves(view, workspace, name, &again, &news):
+			delay = min(delay, minRetryDelay)
+		case t != nil && time.Now().Before(t.retryAt):
+			delay = min(delay, time.Until(t.retryAt))
+		case d.deferImport(view, workspace, name, &delay, &changed):
 		default:
-			again = min(again, firstRetry)
+			delay = min(delay, minRetryDelay)
 			d.n.work.Go(func() { d.try(ctx, name, code) })
 		}
 	}
-	for name := range d.troubles {
+	for name := range d.loadErrors {
 		if _, still := needed[name]; !still {
-			delete(d.troubles, name)
+			delete(d.loadErrors, name)
 		}
 	}
-	return again
+	return delay
 }
 
 func (d *deployments) try(ctx context.Context, name string, code apitype.DeploymentCode) {
@@ -194,16 +196,16 @@ func (d *deployments) try(ctx context.Context, name string, code apitype.Deploym
 		return
 	}
 	d.mu.Lock()
-	before := d.troubles[name]
-	failed := before != nil && before.pause > 0 // otherwise the node has not tried it
-	delete(d.troubles, name)
+	before := d.loadErrors[name]
+	failed := before != nil && before.backoff > 0 // otherwise the node has not tried to import it
+	delete(d.loadErrors, name)
 	if err != nil {
-		t := &trouble{why: cannotServe + err.Error(), pause: firstRetry}
+		t := &loadError{why: cannotServe + err.Error(), backoff: minRetryDelay}
 		if failed {
-			t.pause = min(2*before.pause, lastRetry)
+			t.backoff = min(2*before.backoff, maxRetryDelay)
 		}
-		t.again = time.Now().Add(t.pause)
-		d.troubles[name] = t
+		t.retryAt = time.Now().Add(t.backoff)
+		d.loadErrors[name] = t
 	}
 	d.mu.Unlock()
 	if err != nil && !failed {
@@ -214,11 +216,11 @@ func (d *deployments) try(ctx context.Context, name string, code apitype.Deploym
 	}
 }
 
-// drop removes code that nothing needs.
+// drop removes code that is no longer needed.
 func (d *deployments) drop(workspace string) {
 	dropped := false
 	d.mu.Lock()
-	needed := d.needed(d.n.Store.View(), workspace) // now: a request that has just ended may have made its code the current one
+	needed := d.needed(d.n.Store.View(), workspace) // read again: a request that just ended may have made its code current
 	for name, c := range d.codes {
 		if _, still := needed[name]; still || c.users > 0 || !c.isReady() || !d.n.Pool.Unload(name) {
 			continue
@@ -260,7 +262,7 @@ func (d *deployments) environments() string {
 	return filepath.Join(d.n.Dir, "scratch", "environments")
 }
 
-// targets gives the targets of all imported code.
+// targets returns the targets of all imported code.
 func (d *deployments) targets() (all []state.DeclaredTarget) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -269,7 +271,7 @@ func (d *deployments) targets() (all []state.DeclaredTarget) {
 			continue
 		}
 		for _, t := range Declared(c.discovery) {
-			t.Code, t.Files = name, "" // the code says which ones
+			t.Code, t.Files = name, "" // the code determines the files
 			all = append(all, t)
 		}
 	}
@@ -277,13 +279,14 @@ func (d *deployments) targets() (all []state.DeclaredTarget) {
 	return all
 }
 
-// tell adds the served code, and the reasons why other code is not served, to the manifest.
-func (d *deployments) tell(m *manifest) {
+// addToManifest adds the served code, and the reasons why other code is not served, to the
+// manifest.
+func (d *deployments) addToManifest(m *manifest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m.Troubles = map[string]string{}
-	for name, t := range d.troubles {
-		m.Troubles[name] = t.why
+	m.Errors = map[string]string{}
+	for name, t := range d.loadErrors {
+		m.Errors[name] = t.why
 	}
 	m.Suspects = d.takeovers.suspected(true)
 	counts := map[string]int{}

@@ -1,17 +1,21 @@
-// Package modules lets a node serve Python modules: its own (--repo), and those that were deployed.
+// Package modules lets a node serve Python modules: its own (--repo) and deployed ones.
 //
-// The node registers the workflows of its modules in the workspace of its session before it declares the targets, so that what is served can be submitted. If a
-// module cannot be imported, its workflows stay as they were registered. The manifest in gossip says which modules a node has and why one failed. It is
-// only shown: work is placed by what sessions have declared.
+// The node registers its modules' workflows in its session's workspace before it declares the
+// targets, so that every served workflow can be submitted. If a module cannot be imported, its
+// workflows stay as they were registered. The manifest in gossip lists a node's modules and why any
+// of them failed. It is for display only: work is placed according to what sessions have declared.
 //
-// A deployment is one row with its versions. The name of a version's code is a hash of its bundle, modules and environment, so going back to an older version
-// needs nothing new. The node that a client asks imports the code first. Then one request makes the version current, if the one that the client has
-// seen is still the latest.
+// A deployment is one row with its versions. The name of a version's code is a hash of its bundle,
+// modules and environment, so a rollback to an older version needs nothing new. The node that
+// receives the client's request imports the code first. One request then makes the version current,
+// provided that the version the client saw is still the latest.
 //
-// Every node compares the rows of its workspace with what it serves, when one of them is written and once a minute. It has to serve the current versions, and those
-// that unfinished executions name. That is enough, because only such executions can lead to others with old code. "runs rerun --same-version" is
-// the exception, and therefore writes the row.
+// Every node compares its workspace's rows with what it serves whenever one of them is written, and
+// once a minute. It must serve the current versions and those that unfinished executions refer to.
+// That is sufficient, because only such executions can lead to others with old code. "runs rerun
+// --same-version" is the exception, and therefore writes the row.
 //
-// A session declares its targets with the name of their code, and the queue of an execution has that name, too. So placement needs no rule for versions. A
-// node without --repo starts no Python and opens no session before something is deployed in its workspace.
+// A session declares its targets with the name of their code, and an execution's queue has that
+// name too, so placement needs no rule for versions. A node without --repo does not start Python or
+// open a session until something is deployed in its workspace.
 package modules

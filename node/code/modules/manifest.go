@@ -12,25 +12,28 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// manifest says what a node can run. It travels by gossip and is only shown. Work is placed by what sessions have declared.
+// manifest describes what a node can run. It is spread by gossip and is for display only: work is
+// placed according to what sessions have declared.
 type manifest struct {
 	Project   string           `json:"project"`
 	Workspace string           `json:"workspace"`
 	Slots     int              `json:"slots"`
 	Modules   []manifestModule `json:"modules"`
-	Importing []string         `json:"importing,omitempty"` // modules whose import has not ended
-	Reload    bool             `json:"reload,omitempty"`    // changed code is used at once
+	Importing []string         `json:"importing,omitempty"` // modules that are still being imported
+	Reload    bool             `json:"reload,omitempty"`    // changed code is used immediately
 	Python    string           `json:"python,omitempty"`    // version of the interpreter
 	Platform  string           `json:"platform,omitempty"`  // see interpreter.Probe
-	// Deployed are the modules of deployed code, with their numbers of targets.
+	// Deployed maps the modules of deployed code to their number of targets.
 	Deployed map[string]int `json:"deployed,omitempty"`
-	// Troubles say by deployed code why it cannot be served.
-	Troubles map[string]string `json:"troubles,omitempty"`
-	// Suspects are the deployed code during whose import the node has ended, and until when the others should leave it alone.
+	// Errors maps deployed code to the reason why it cannot be served.
+	Errors map[string]string `json:"troubles,omitempty"`
+	// Suspects maps the deployed code during whose import the node died to the time until which
+	// other nodes should not import it.
 	Suspects map[string]time.Time `json:"suspects,omitempty"`
 }
 
-// manifestModule is one module; with an Error it serves the Targets of its last good code, if any.
+// manifestModule is one module. If Error is set, it serves the Targets of its last good code, if
+// any.
 type manifestModule struct {
 	Name    string          `json:"name"`
 	Error   string          `json:"error,omitempty"`
@@ -54,9 +57,10 @@ func decodeManifest(data []byte) (m manifest, err error) {
 	return m, err
 }
 
-// isAbout tells whether a node is about to offer a workflow of its workspace: it still imports the module, or it has imported it and its sessions have
-// not declared the workflow yet, which follows the registration.
-func (m manifest) isAbout(flow state.Class, sessions []*state.Session) bool {
+// aboutToServe reports whether a node is about to offer a workflow of its workspace: either it is
+// still importing the module, or it has imported it and its sessions have not yet declared the
+// workflow, which happens after registration.
+func (m manifest) aboutToServe(flow state.Class, sessions []*state.Session) bool {
 	for _, name := range m.Importing {
 		if flow.Module == name || strings.HasPrefix(flow.Module, name+".") {
 			return true
@@ -70,8 +74,9 @@ func (m manifest) isAbout(flow state.Class, sessions []*state.Session) bool {
 	return offers && !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(flow) })
 }
 
-// lacks adds what this node says of a workflow that it does not offer.
-func (m manifest) lacks(flow state.Class, found *apitype.MissingWorkflow) {
+// explainMissing adds to found what this manifest shows about a workflow that the node does not
+// offer.
+func (m manifest) explainMissing(flow state.Class, found *apitype.MissingWorkflow) {
 	for _, mod := range m.Modules {
 		if flow.Module == mod.Name || strings.HasPrefix(flow.Module, mod.Name+".") {
 			found.Served = true
@@ -81,7 +86,7 @@ func (m manifest) lacks(flow state.Class, found *apitype.MissingWorkflow) {
 	}
 }
 
-// Missing gives what the nodes of its workspace know of a workflow that is not registered.
+// Missing returns what the manifests of the workspace's nodes show about an unregistered workflow.
 func (mods *Modules) Missing(v *state.View, flow state.Class) (found apitype.MissingWorkflow) {
 	workspace := v.Workspace(flow.Workspace)
 	manifests := mods.Gossip.Manifests()
@@ -96,15 +101,15 @@ func (mods *Modules) Missing(v *state.View, flow state.Class) (found apitype.Mis
 				sessions = append(sessions, s)
 			}
 		}
-		if m.isAbout(flow, sessions) {
+		if m.aboutToServe(flow, sessions) {
 			found.Importing = "the node " + member.Name
 		}
-		m.lacks(flow, &found)
+		m.explainMissing(flow, &found)
 	}
 	return found
 }
 
-// Describe adds the manifest of a node to its document.
+// Describe adds a node's manifest to its API document.
 func Describe(content []byte, node *apitype.Node) {
 	if man, err := decodeManifest(content); err == nil {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform

@@ -10,7 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A workflow is about to be there while its module is imported, and until the session has declared it.
+// A workflow is about to be there while its module is imported, and until the session has declared
+// it.
 func TestAboutToOffer(t *testing.T) {
 	t.Parallel()
 	flow := func(module, name string) state.Class {
@@ -33,13 +34,14 @@ func TestAboutToOffer(t *testing.T) {
 		{flow("shop.flows", "pack"), nil, false},
 		{flow("shop.flows", "shpi"), nil, false},
 	} {
-		if got := m.isAbout(c.flow, c.sessions); got != c.want {
+		if got := m.aboutToServe(c.flow, c.sessions); got != c.want {
 			t.Errorf("%s/%s with %d sessions: %t", c.flow.Module, c.flow.Target, len(c.sessions), got)
 		}
 	}
 }
 
-// What could not be registered is refused when its module is imported, so the last good code and its schedules stay.
+// What could not be registered is refused when its module is imported, so the last good code and
+// its schedules stay.
 func TestRegistrable(t *testing.T) {
 	t.Parallel()
 	flow := func(schedule string, parameters ...pyexec.Parameter) pyexec.Target {
@@ -76,7 +78,7 @@ func TestLacks(t *testing.T) {
 		{false, "jobsite", "main", apitype.MissingWorkflow{}},
 	} {
 		var got apitype.MissingWorkflow
-		newManifest(Settings{Reload: c.reload}, d).lacks(state.Class{Module: c.module, Target: c.name}, &got)
+		newManifest(Settings{Reload: c.reload}, d).explainMissing(state.Class{Module: c.module, Target: c.name}, &got)
 		if got != c.want {
 			t.Errorf("%s/%s: %+v", c.module, c.name, got)
 		}

@@ -18,7 +18,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Modules serves a node's own modules and deployed code. Python and the agent start only when there is something to run.
+// Modules serves a node's own modules and deployed code. Python and the agent start only when there
+// is something to run.
 type Modules struct {
 	Settings
 	Self    string // the id of the node
@@ -31,21 +32,22 @@ type Modules struct {
 	Blobs   Blobs
 	Disk    *disk.Disk
 	Log     hclog.Logger
-	Halt    func(error)     // ends the node
-	Life    context.Context // of the node
+	Halt    func(error)     // stops the node
+	Life    context.Context // the node's lifetime
 
 	deployments *deployments
 	work        sync.WaitGroup
 
-	starting sync.Mutex // of Pool and Agent; guards began
-	began    struct{ pool, agent bool }
+	starting sync.Mutex // serializes the start of Pool and Agent; guards started
+	started  struct{ pool, agent bool }
 
 	offering sync.Mutex // guards what follows
-	// own are the modules of this node itself, and registered the manifests of them.
+	// own holds the node's own modules, and registered their manifests.
 	own        pyexec.Discovery
 	registered []scheduler.ModuleManifest
-	told       <-chan struct{} // closed when the leader knows what was declared last
-	// tried are the states of files that submissions have waited for, and that could not be imported in time.
+	acked      <-chan struct{} // closed when the leader has the latest declaration
+	// tried holds the stamps of files that submissions waited for and that could not be imported in
+	// time.
 	tried map[string]string
 }
 
@@ -54,18 +56,18 @@ type Blobs interface {
 	Open(ctx context.Context, key string) (io.ReadCloser, int64, error)
 }
 
-// Open reads what an earlier start has noted about deployed code.
+// Open reads what an earlier start recorded about deployed code.
 func (mods *Modules) Open() error {
 	t, err := openTakeovers(filepath.Join(mods.Dir, "takeovers"), machineBoot())
 	if err != nil {
 		return err
 	}
 	mods.tried = map[string]string{}
-	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), takeovers: t, codes: map[string]*deployedCode{}, troubles: map[string]*trouble{}}
-	return os.RemoveAll(mods.deployments.dir) // a power cut may have damaged it, and unpacking is quick
+	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), takeovers: t, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+	return os.RemoveAll(mods.deployments.dir) // a power failure may have corrupted it, and unpacking is fast
 }
 
-// Announce tells the other nodes which modules this one is about to import.
+// Announce publishes the modules that this node is about to import.
 func (mods *Modules) Announce() {
 	mods.offering.Lock()
 	defer mods.offering.Unlock()
@@ -73,30 +75,32 @@ func (mods *Modules) Announce() {
 	mods.publish()
 }
 
-// Follow serves the deployed code that the workspace needs, until ctx ends.
+// Follow serves the deployed code that the workspace needs, until ctx is done.
 func (mods *Modules) Follow(ctx context.Context) { mods.deployments.follow(ctx) }
 
-// Forgive is called when the node begins to stop as it should: the next start tries all code again.
-func (mods *Modules) Forgive() { mods.deployments.takeovers.forgive() }
+// MarkCleanShutdown is called when the node begins a graceful shutdown, so that the next start
+// tries all code again.
+func (mods *Modules) MarkCleanShutdown() { mods.deployments.takeovers.markCleanShutdown() }
 
-// stopTime is how long Python processes get to end.
-const stopTime = 5 * time.Second
+// stopTimeout is how long Python processes have to exit.
+const stopTimeout = 5 * time.Second
 
-// Stop ends the agent and Python. Life has ended, so nothing begins afterwards.
+// Stop stops the agent and Python. Life is already done, so nothing starts afterwards.
 func (mods *Modules) Stop(ctx context.Context) error {
 	mods.starting.Lock()
 	defer mods.starting.Unlock()
 	mods.Agent.Stop()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	return mods.Pool.Stop(ctx)
 }
 
-// Wait returns when no code is being imported any more.
+// Wait blocks until no code is being imported.
 func (mods *Modules) Wait() { mods.work.Wait() }
 
-// Start imports the node's own modules, if there are any, and connects to the leader. A node that has belonged to a mesh before stays up if no module
-// can be imported, because its vote does not depend on the code of users.
+// Start imports the node's own modules, if any, and connects to the leader. A node that has been a
+// member of a mesh stays up even if no module can be imported, because its vote does not depend on
+// user code.
 func (mods *Modules) Start(ctx, run context.Context, member bool) error {
 	if len(mods.Repos) == 0 {
 		return nil
@@ -104,11 +108,11 @@ func (mods *Modules) Start(ctx, run context.Context, member bool) error {
 	if err := mods.startPool(ctx); err != nil {
 		return err
 	}
-	hopeless := importFailure
+	checkFatal := importFailure
 	if mods.Reload || member {
-		hopeless = func(pyexec.Discovery) error { return nil }
+		checkFatal = func(pyexec.Discovery) error { return nil }
 	}
-	s := Serving{Pool: mods.Pool, Reload: mods.Reload, Changed: mods.discovered, Hopeless: hopeless, Halt: mods.Halt}
+	s := Serving{Pool: mods.Pool, Reload: mods.Reload, Changed: mods.discovered, Hopeless: checkFatal, Halt: mods.Halt}
 	if err := s.Start(ctx, run, &mods.work); err != nil {
 		return err
 	}
@@ -120,11 +124,11 @@ func (mods *Modules) Start(ctx, run context.Context, member bool) error {
 func (mods *Modules) startPool(ctx context.Context) error {
 	mods.starting.Lock()
 	defer mods.starting.Unlock()
-	if mods.began.pool || mods.Life.Err() != nil {
+	if mods.started.pool || mods.Life.Err() != nil {
 		return mods.Life.Err()
 	}
 	err := mods.Pool.Start(ctx)
-	mods.began.pool = err == nil
+	mods.started.pool = err == nil
 	return err
 }
 
@@ -132,13 +136,13 @@ func (mods *Modules) startPool(ctx context.Context) error {
 func (mods *Modules) startAgent() {
 	mods.starting.Lock()
 	defer mods.starting.Unlock()
-	if !mods.began.agent && mods.Life.Err() == nil {
-		mods.began.agent = true
+	if !mods.started.agent && mods.Life.Err() == nil {
+		mods.started.agent = true
 		mods.Agent.Start()
 	}
 }
 
-// discovered is called with what the modules offer now.
+// discovered is called with what the modules currently offer.
 func (mods *Modules) discovered(d pyexec.Discovery) {
 	Log(mods.Log, d)
 	mods.offering.Lock()
@@ -155,17 +159,17 @@ func (mods *Modules) declare() {
 	mods.offering.Lock()
 	defer mods.offering.Unlock()
 	deployed := mods.deployments.targets()
-	mods.told = mods.Agent.Declare(append(Declared(mods.own), deployed...), mods.registered)
+	mods.acked = mods.Agent.Declare(append(Declared(mods.own), deployed...), mods.registered)
 	mods.publish()
 	if len(deployed) > 0 {
 		mods.startAgent()
 	}
 }
 
-// publish announces the manifest of the node. offering is held.
+// publish announces the node's manifest. The caller must hold offering.
 func (mods *Modules) publish() {
 	m := newManifest(mods.Settings, mods.own)
-	mods.deployments.tell(&m)
+	mods.deployments.addToManifest(&m)
 	if python := mods.Pool.Interpreter(); python.Executable != "" {
 		m.Python, m.Platform = python.Release(), python.Platform
 	}
@@ -178,7 +182,8 @@ func (mods *Modules) publish() {
 	}
 }
 
-// ServedWorkspace is the id of the workspace that this node serves, "" while there is none.
+// ServedWorkspace returns the ID of the workspace that this node serves, or "" if there is none
+// yet.
 func (mods *Modules) ServedWorkspace(v *state.View) string {
 	if w := mods.Agent.Workspace(); w != "" {
 		return w

@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Pool finds the interpreters, and makes the pool that runs executions, with its files below dir. Nothing runs before the pool is started.
+// Pool finds the interpreters and creates the pool that runs executions, with its files under dir.
+// Nothing runs until the pool is started.
 func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(execution string)) (*pyexec.Pool, error) {
 	scratch := filepath.Join(dir, "scratch")
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
@@ -26,12 +27,12 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 		if user, err = confine.FindUser(c.RunAs); err != nil {
 			return nil, fmt.Errorf("--run-as: %w", err)
 		}
-		if err := closeTo(user, dir); err != nil {
+		if err := restrictDataDir(user, dir); err != nil {
 			return nil, fmt.Errorf("--run-as: %w", err)
 		}
 	}
 	modules, environments := c.names()
-	if len(modules) == 0 { // deployed code brings its own path
+	if len(modules) == 0 { // deployed code has its own path
 		c.Path = slices.DeleteFunc(slices.Clone(c.Path), func(dir string) bool {
 			_, err := os.Stat(dir)
 			if err != nil {
@@ -43,12 +44,13 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
 		Warm: min(c.Concurrency, 4), Keep: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
-		Check: checked(log, registrable), Scratch: scratch, Boot: boot, Node: c.Name, Logger: log.Named("python"), Written: written,
+		Check: recoverCheck(log, registrable), Scratch: scratch, Boot: boot, Node: c.Name, Logger: log.Named("python"), Written: written,
 	})
 }
 
-// closeTo lets a user pass through the data directory to the scratch directory, and to nothing else in it.
-func closeTo(u *confine.User, dir string) error {
+// restrictDataDir lets a user traverse the data directory to the scratch directory, and access
+// nothing else in it.
+func restrictDataDir(u *confine.User, dir string) error {
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return fmt.Errorf("the data directory cannot be closed to the user %s: %w", u.Name, err)
 	}

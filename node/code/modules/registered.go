@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Manifests are the workflows that modules have, as they are registered: module -> name -> definition. A module that can
-// not be imported is not among them.
+// Manifests returns the modules' workflows as they are registered: module -> name -> definition.
+// Modules that cannot be imported are omitted.
 func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 	out := map[string]map[string]apitype.Definition{}
 	of := func(module string) map[string]apitype.Definition {
@@ -44,8 +44,9 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 	return out
 }
 
-// manifests gives what is to be registered after a discovery. A module that cannot be imported stays as it was registered. before is what this start has
-// registered; some of its modules may be gone.
+// manifests returns the manifests to register after a discovery. A module that cannot be imported
+// stays as it was registered. before is what this start has registered so far; some of its modules
+// may no longer exist.
 func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []scheduler.ModuleManifest, err error) {
 	modules, broken := Manifests(d), map[string]bool{}
 	for _, mod := range d.Modules {
@@ -72,8 +73,9 @@ func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []sch
 	return out, errors.Join(failed...)
 }
 
-// checked makes a check refuse the targets for which it panics. Then the module is refused, and the node goes on.
-func checked(log hclog.Logger, check func(pyexec.Target) error) func(pyexec.Target) error {
+// recoverCheck wraps check so that it refuses a target for which it panics. The module is then
+// refused and the node keeps running.
+func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec.Target) error {
 	return func(t pyexec.Target) (err error) {
 		bug := panics.Call(log, "the definition of "+t.Module+"/"+t.Name, func() { err = check(t) })
 		if bug != nil {
@@ -83,9 +85,10 @@ func checked(log hclog.Logger, check func(pyexec.Target) error) func(pyexec.Targ
 	}
 }
 
-// registrable says why a workflow could not be registered, for example because its schedule is never due.
+// registrable returns an error if a workflow cannot be registered, for example because its schedule
+// is never due.
 func registrable(t pyexec.Target) error {
-	_ = declaredTarget(t, "") // it is called for each target later, where nothing would catch a panic
+	_ = declaredTarget(t, "") // called later for each target, where a panic would not be recovered
 	if t.Type != string(state.TypeWorkflow) || t.IsStub {
 		return nil
 	}
@@ -121,8 +124,8 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	return w
 }
 
-// Registering gives the manifests to register for what the modules offer now, nil for none. last has what this start has registered before, and is
-// updated.
+// Registering returns the manifests to register for what the modules currently offer, or nil if
+// there are none. last holds what this start has registered before, and is updated.
 func Registering(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleManifest) []scheduler.ModuleManifest {
 	all, err := manifests(d, *last)
 	if err != nil {
@@ -132,8 +135,9 @@ func Registering(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleM
 	return all
 }
 
-// AddOptions gives the requests that add the options to workflows which were registered by the first format: it kept them in the definitions alone.
-// A workflow that a node registers gets them anyway, but it may be submitted before, and some nodes register nothing.
+// AddOptions returns the requests that add options to workflows registered in the first format,
+// which stored them only in the definitions. A workflow gets its options anyway when a node
+// registers it, but it may be submitted before that, and some nodes register nothing.
 func AddOptions(v *state.View) (requests []scheduler.Request) {
 	type module struct{ workspace, name string }
 	done := map[module]bool{}
@@ -152,19 +156,19 @@ func AddOptions(v *state.View) (requests []scheduler.Request) {
 	return requests
 }
 
-// hasOptions tells whether anything of the options is stored.
+// hasOptions reports whether any of the options is stored.
 func hasOptions(o state.Options) bool {
 	return !state.Equal(&state.Workflow{Options: o}, &state.Workflow{})
 }
 
-// registered reads a stored workflow as it was given when it was registered.
+// registered reconstructs a stored workflow as it was given at registration.
 func registered(row *state.Workflow) scheduler.WorkflowDefinition {
 	var d apitype.Definition
 	if err := json.Unmarshal(row.Definition, &d); err != nil {
 		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
 	}
 	w, err := definition.Registration(row.Name, d)
-	if err != nil { // its options were allowed once: it stays as it is, and the node that serves it says what is wrong
+	if err != nil { // its options were once valid: keep them; the serving node reports the error
 		w.Options = row.Options
 	}
 	w.Name, w.Definition = row.Name, row.Definition

@@ -14,7 +14,7 @@ import (
 // A definition that the node cannot read is refused, and the log has the stack.
 func TestPanicAtADefinition(t *testing.T) {
 	log, said := testkit.Logger()
-	err := checked(log, func(pyexec.Target) error { panic("planted") })(pyexec.Target{Module: "m", Name: "f"})
+	err := recoverCheck(log, func(pyexec.Target) error { panic("planted") })(pyexec.Target{Module: "m", Name: "f"})
 	if err == nil || !strings.Contains(said.String(), "m/f") || !strings.Contains(said.String(), "TestPanicAtADefinition") {
 		t.Errorf("%v, the log has %s", err, said)
 	}
@@ -35,14 +35,15 @@ func FuzzDefinition(f *testing.F) {
 			return
 		}
 		log, said := testkit.Logger()
-		_ = checked(log, registrable)(target)
+		_ = recoverCheck(log, registrable)(target)
 		if said.Len() > 0 {
 			t.Error(said)
 		}
 	})
 }
 
-// What the first format registered has its options in the definition alone. They are added before anything is submitted.
+// What the first format registered has its options in the definition alone. They are added before
+// anything is submitted.
 func TestAddOptions(t *testing.T) {
 	store := state.New()
 	scratch := store.Scratch()

@@ -10,17 +10,17 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Serving says how the modules of a pool are served.
+// Serving configures how a pool's modules are served.
 type Serving struct {
 	Pool     *pyexec.Pool
-	Reload   bool                         // import them again whenever their files change
-	Changed  func(pyexec.Discovery)       // is called with what they offer, each time that some were imported
-	Hopeless func(pyexec.Discovery) error // says why none can be served, after the first import of all
-	Halt     func(error)                  // is called with that reason if Start has returned by then
+	Reload   bool                         // re-import them whenever their files change
+	Changed  func(pyexec.Discovery)       // called with what they offer after each import
+	Hopeless func(pyexec.Discovery) error // returns an error if none can be served after the first full import
+	Halt     func(error)                  // called with that error if Start has already returned
 }
 
-// Start imports the modules, and continues until run ends. It returns when some of them serve, or when that takes long, so a slow module holds up
-// nothing else.
+// Start imports the modules, and continues in the background until run is done. It returns when
+// some of them are served or when that takes too long, so a slow module blocks nothing else.
 func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 	first := make(chan error, 1)
 	complete := false
@@ -43,7 +43,7 @@ func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 		if s.Reload {
 			s.Pool.Watch(run, seen)
 		} else {
-			_ = s.Pool.DiscoverEach(run, seen) // fails only when run ends
+			_ = s.Pool.DiscoverEach(run, seen) // fails only when run is done
 		}
 	})
 	select {
@@ -54,7 +54,8 @@ func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-// importFailure says why no module could be imported; nil if some were, or may still be.
+// importFailure returns an error if no module could be imported, and nil if some were or still may
+// be.
 func importFailure(d pyexec.Discovery) error {
 	if len(d.Importing) > 0 || len(d.Modules) == 0 {
 		return nil
@@ -69,7 +70,8 @@ func importFailure(d pyexec.Discovery) error {
 	return errors.Join(all...)
 }
 
-// NoTargets says why there is nothing to serve; nil if there is something.
+// NoTargets returns an error that explains why there is nothing to serve, or nil if there is
+// something.
 func NoTargets(d pyexec.Discovery) error {
 	if len(Declared(d)) > 0 {
 		return nil

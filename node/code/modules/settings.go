@@ -12,55 +12,63 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Settings say what Python code runs and how.
+// Settings configures which Python code runs and how.
 type Settings struct {
-	// Name is for people; default the host's name.
+	// Name is the display name. It defaults to the host name.
 	Name string
-	// Repos are the Python modules to serve, each as MODULE or, with an environment of its own, MODULE@INTERPRETER or
-	// MODULE@DIRECTORY of a virtual environment; a node without any serves only what is deployed.
+	// Repos lists the Python modules to serve, each as MODULE or, with its own environment, as
+	// MODULE@INTERPRETER or MODULE@DIRECTORY of a virtual environment. A node without any serves
+	// only deployed code.
 	Repos []string
 	// Path is the module search path; empty = the current directory.
 	Path []string
-	// Python is the interpreter, Adapter another program that speaks the adapter protocol; empty = found.
+	// Python is the interpreter, and Adapter is another program that implements the adapter
+	// protocol; empty = detected.
 	Python  string
 	Adapter []string
-	// Executor says how Python processes are started: fork, spawn; empty = what the adapter allows.
+	// Executor selects how Python processes are started: fork or spawn; empty = what the adapter
+	// supports.
 	Executor string
-	// RunAs names the Unix user that runs Python; empty = that of the node.
+	// RunAs names the Unix user that runs Python; empty = the node's user.
 	RunAs string
 	// Provides and Accepts are tags of the form name:value, or name for name:true.
 	Provides, Accepts []string
-	// Resources are of the form name=amount. They replace the resources that the node finds.
+	// Resources are of the form name=amount. They override the resources that the node detects.
 	Resources []string
-	// Limits are what each process of an execution may use at most: memory=2G, cpu=60 (seconds), files=1024.
+	// Limits are the resource limits of each process of an execution: memory=2G, cpu=60 (seconds),
+	// files=1024.
 	Limits []string
-	// BlobThreshold is the size in bytes up to which values are kept in the state. Larger ones are blobs. 0 = 4096, or 100 with an Adapter.
+	// BlobThreshold is the maximum size, in bytes, of a value stored in the state. Larger values
+	// become blobs. 0 = 4096, or 100 with an Adapter.
 	BlobThreshold int
-	// KillGrace is the time between SIGTERM and SIGKILL for an execution that is cancelled or out of time, and for what a function leaves running;
-	// 0 = no SIGTERM.
+	// KillGrace is the time between SIGTERM and SIGKILL for an execution that is cancelled or has
+	// timed out, and for processes that a function leaves running; 0 = no SIGTERM.
 	KillGrace time.Duration
-	// Linger is how long threads and exit handlers of an execution may go on after it has returned a value; they keep its slot.
+	// Linger is how long an execution's threads and exit handlers may keep running after it has
+	// returned a value. They keep its slot.
 	Linger time.Duration
 	// Concurrency is the number of slots: executions that run at once.
 	Concurrency int
-	// Workspace that the node's agent serves, and Project that requests without one mean.
+	// Workspace is the workspace that the node's agent serves. Project is the default for requests
+	// that name none.
 	Workspace, Project string
-	// Register registers the workflows of the repos at each start and reload, so that they can be submitted from then on, even while no node serves
-	// them.
+	// Register registers the workflows of the repos at each start and reload, so that they can be
+	// submitted from then on, even while no node serves them.
 	Register bool
-	// PauseSchedules makes the schedules in the code of the repos start nothing until a person resumes them.
+	// PauseSchedules keeps the schedules in the repos' code paused until a user resumes them.
 	PauseSchedules bool
 	// Reload watches the files of the repos.
 	Reload bool
 }
 
-// DefaultKillGrace is the usual KillGrace: enough for a client such as docker run to end what it has started elsewhere.
+// DefaultKillGrace is the default KillGrace. It is long enough for a client such as docker run to
+// stop what it has started elsewhere.
 const DefaultKillGrace = 5 * time.Second
 
-// DefaultLinger is the usual Linger.
+// DefaultLinger is the default Linger.
 const DefaultLinger = 5 * time.Minute
 
-// Threshold is the size in bytes up to which values are kept in the state.
+// Threshold returns the maximum size, in bytes, of a value stored in the state.
 func (c Settings) Threshold() int {
 	if c.BlobThreshold == 0 && len(c.Adapter) > 0 {
 		return agent.AdapterInline
@@ -68,16 +76,16 @@ func (c Settings) Threshold() int {
 	return c.BlobThreshold
 }
 
-// maxKillGrace bounds for how long a cancelled execution may hold its slot.
+// maxKillGrace limits how long a cancelled execution may hold its slot.
 const maxKillGrace = 10 * time.Minute
 
-// nodeName matches the allowed names of nodes.
+// nodeName matches valid node names.
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// moduleName is a dotted Python name.
+// moduleName matches a dotted Python name.
 var moduleName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$`)
 
-// Validate returns an error with one sentence if the settings cannot be used.
+// Validate returns a one-sentence error if the settings are invalid.
 func (c Settings) Validate() error {
 	if err := c.checkRepos(); err != nil {
 		return err
@@ -119,7 +127,7 @@ func (c Settings) Validate() error {
 	return nil
 }
 
-// checkRepos returns an error if Repos cannot be used.
+// checkRepos returns an error if Repos is invalid.
 func (c Settings) checkRepos() error {
 	seen := map[string]bool{}
 	for _, r := range c.Repos {
@@ -139,7 +147,7 @@ func (c Settings) checkRepos() error {
 	return nil
 }
 
-// names are the names of Repos, and the environments of those that have their own.
+// names returns the module names in Repos, and the environments of those that have their own.
 func (c Settings) names() (names []string, environments map[string]string) {
 	environments = map[string]string{}
 	for _, r := range c.Repos {
@@ -152,7 +160,8 @@ func (c Settings) names() (names []string, environments map[string]string) {
 	return names, environments
 }
 
-// Session describes the agent with these settings to the leader, and gives the GPUs of the machine.
+// Session returns the request that describes an agent with these settings to the leader, and the
+// machine's GPUs.
 func (c Settings) Session(node, boot string) (open scheduler.OpenSession, gpus []string, err error) {
 	open = scheduler.OpenSession{Project: c.Project, Workspace: c.Workspace, Node: node, NodeName: c.Name, Boot: boot, Slots: c.Concurrency}
 	if open.Provides, err = scheduler.ParseTags(c.Provides); err != nil {

@@ -28,7 +28,8 @@ func TestTheThresholdOfBlobs(t *testing.T) {
 	}
 }
 
-// Deployed code brings its own path, so a directory of --path that is missing holds up only a node with modules of its own.
+// Deployed code brings its own path, so a directory of --path that is missing holds up only a node
+// with modules of its own.
 func TestAMissingPath(t *testing.T) {
 	t.Parallel()
 	for _, repos := range [][]string{nil, {"shop"}} {

@@ -16,22 +16,27 @@ import (
 )
 
 const (
-	// freshFor is how long code counts as new. Only then do the nodes import it in turn. Later, some of them have served it.
+	// freshFor is how long code counts as new. Only new code is imported by the nodes in turn,
+	// because some of them have already served older code.
 	freshFor = 10 * time.Minute
-	// turnPatience is how long a node waits for the nodes before it, which may be slow and not dead.
-	turnPatience = 30 * time.Second
-	// turnPoll is how often it looks whether its turn has come.
-	turnPoll = 200 * time.Millisecond
-	// lostAfter is how long a node that comes first may be missing: news of one that has just started again may cross older ones.
+	// turnTimeout is how long a node waits for the nodes ahead of it, which may be slow rather than
+	// dead.
+	turnTimeout = 30 * time.Second
+	// turnPollInterval is how often a node checks whether it is its turn.
+	turnPollInterval = 200 * time.Millisecond
+	// lostAfter is how long a node ahead may be missing before it counts as lost. Gossip about a
+	// node that has just restarted may cross with older messages.
 	lostAfter = 5 * time.Second
-	// trustedStarts is how many starts in a row may end during the import of code that was served before. Each start imports all code, so something else
-	// has mostly ended the node.
+	// trustedStarts is how many consecutive starts may die during the import of code that was
+	// served before. Every start imports all code, so the cause is usually something else.
 	trustedStarts = 3
-	// rememberFor is how long a node remembers which code it has served. The others leave new code alone for less time.
-	rememberFor = 24 * time.Hour
+	// provenTTL is how long a node keeps the record that it has served some code. The other nodes
+	// avoid new code for less time than that.
+	provenTTL = 24 * time.Hour
 )
 
-// takeovers note which deployed code this node imports, so that code which ends one node does not end all of them (node/RULES.md 12).
+// takeovers records which deployed code this node is importing, so that code that crashes one node
+// does not crash all of them (node/RULES.md 12).
 type takeovers struct {
 	dir    string // has a file for each code that is being imported
 	proven string // a directory with an empty file for each code that this node has served
@@ -43,15 +48,16 @@ type takeovers struct {
 	turns    map[string]*turn
 }
 
-// suspect is code that was being imported when the node ended.
+// suspect is code that was being imported when the node died.
 type suspect struct {
-	Starts int       `json:"starts"` // consecutive starts that have ended during its import
+	Starts int       `json:"starts"` // consecutive starts that died during its import
 	New    bool      `json:"new"`    // no node had served it for long
 	At     time.Time `json:"at"`
 }
 
-// until gives the time until which the node does not import the code. Code that was served before may be tried again at once for the first
-// trustedStarts. Each further start that ends with it waits four times as long.
+// until returns the time until which the node does not import the code. Code that was served before
+// is retried immediately for the first trustedStarts. Each further start that dies with it
+// quadruples the wait.
 func (s suspect) until() time.Time {
 	times := s.Starts
 	if !s.New {
@@ -63,20 +69,21 @@ func (s suspect) until() time.Time {
 	return s.At.Add(freshFor << min(2*(times-1), 20))
 }
 
-// turn is what a node remembers while it waits for its turn to import code.
+// turn is a node's state while it waits for its turn to import code.
 type turn struct {
 	since time.Time
 	ahead map[string]string    // names of the nodes that come first, by id
-	gone  map[string]time.Time // since when they are missing
+	gone  map[string]time.Time // when each was first seen missing
 }
 
-// machineBoot names the start of this machine.
+// machineBoot returns an identifier for the machine's current boot.
 func machineBoot() string {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, all count as one
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, all boots count as one
 	return "boot-" + strings.TrimSpace(string(id))
 }
 
-// openTakeovers reads the notes of an earlier start. boot names the start of the machine: if that has ended since, the code is not to blame.
+// openTakeovers reads the records of an earlier start. boot identifies the machine's boot: if the
+// machine has rebooted since, the code is not suspected.
 func openTakeovers(dir, boot string) (*takeovers, error) {
 	t := &takeovers{dir: filepath.Join(dir, boot), proven: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
 	entries, err := os.ReadDir(t.dir)
@@ -103,7 +110,7 @@ func (t *takeovers) readProven() error {
 	}
 	entries, err := os.ReadDir(t.proven)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > rememberFor {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > provenTTL {
 			_ = os.Remove(filepath.Join(t.proven, e.Name())) // the next start tries again
 			continue
 		}
@@ -112,22 +119,23 @@ func (t *takeovers) readProven() error {
 	return err
 }
 
-// prove notes that the node has imported code and lives on.
+// prove records that the node imported code and survived.
 func (t *takeovers) prove(code string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.served[code] = true
-	_ = os.WriteFile(filepath.Join(t.proven, code), nil, 0o600) // without it, the next start is only more careful
+	_ = os.WriteFile(filepath.Join(t.proven, code), nil, 0o600) // on error, the next start is merely more cautious
 }
 
-// isProven tells whether this node has served code before. Then it does not matter what other nodes say against it.
+// isProven reports whether this node has served code before. If so, other nodes' suspicions of it
+// are ignored.
 func (t *takeovers) isProven(code string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.served[code]
 }
 
-// begin notes that the node is importing code, until end is called.
+// begin records that the node is importing code, until end is called.
 func (t *takeovers) begin(code string, isNew bool) (end func(), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,19 +154,21 @@ func (t *takeovers) begin(code string, isNew bool) (end func(), err error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		delete(t.suspects, code)
-		_ = os.Remove(note) // if it stays, the next start may not import this code, and logs the reason
+		_ = os.Remove(note) // if it remains, the next start may skip this code and logs why
 	}, nil
 }
 
-// forgive is called when the node begins to stop as it should, however long that takes: the next start tries all code again.
-func (t *takeovers) forgive() {
+// markCleanShutdown is called when the node begins a graceful shutdown, however long that takes, so
+// that the next start tries all code again.
+func (t *takeovers) markCleanShutdown() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stopping = true
 	_ = os.RemoveAll(t.dir)
 }
 
-// suspected gives the code that this node does not import, and until when. The other nodes only leave new code alone, because they have served the rest.
+// suspected returns the code that this node does not import, and until when. Other nodes avoid only
+// new code, because they have already served the rest.
 func (t *takeovers) suspected(onlyNew bool) map[string]time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -177,8 +187,8 @@ type servingNode struct {
 	pending bool // it has not imported the code yet
 }
 
-// isNext tells whether it is this node's turn to import new code. alive are the nodes that serve the workspace, by id. lost names a node that went
-// before it was done.
+// isNext reports whether it is this node's turn to import new code. alive holds the nodes that
+// serve the workspace, by ID. lost names a node that disappeared before it had finished.
 func (t *takeovers) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (yes bool, lost string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -194,18 +204,18 @@ func (t *takeovers) isNext(code, self string, alive map[string]servingNode, remo
 	}
 	busy := 0
 	for _, id := range slices.Sorted(maps.Keys(mine.ahead)) {
-		c, there := alive[id]
-		if there {
+		c, present := alive[id]
+		if present {
 			delete(mine.gone, id)
 		} else if mine.gone[id].IsZero() {
 			mine.gone[id] = now
 		}
 		switch {
-		case !there && removed(id):
+		case !present && removed(id):
 			delete(mine.ahead, id)
-		case !there && now.Sub(mine.gone[id]) < lostAfter:
+		case !present && now.Sub(mine.gone[id]) < lostAfter:
 			return false, ""
-		case !there:
+		case !present:
 			return false, mine.ahead[id]
 		case c.pending:
 			busy++
@@ -213,46 +223,49 @@ func (t *takeovers) isNext(code, self string, alive map[string]servingNode, remo
 			delete(mine.ahead, id)
 		}
 	}
-	return busy < max(1, (len(alive)-1)/2) || now.Sub(mine.since) > turnPatience, ""
+	return busy < max(1, (len(alive)-1)/2) || now.Sub(mine.since) > turnTimeout, ""
 }
 
-// drop forgets the turns of code that is not needed.
+// drop discards the turns of code that is no longer needed.
 func (t *takeovers) drop(needed func(code string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.turns, func(code string, _ *turn) bool { return !needed(code) })
 }
 
-// isNew tells whether no node has served code for long.
+// isNew reports whether code is too recent for any node to have served it for long.
 func isNew(v *state.View, workspace, code string) bool {
 	_, version := v.DeployedAs(workspace, code)
 	return version == nil || time.Since(time.UnixMilli(version.At)) < freshFor
 }
 
-// leaves tells whether the node does not import code for now, and lowers the time after which it checks again. If there is a reason that it has not
-// published yet, leaves sets news. mu is held.
-func (d *deployments) leaves(v *state.View, workspace, code string, again *time.Duration, news *bool) bool {
+// deferImport reports whether the node should postpone importing code, and lowers delay to the time
+// of the next check. It sets changed if there is a reason that has not been published yet. The
+// caller must hold mu.
+func (d *deployments) deferImport(v *state.View, workspace, code string, delay *time.Duration, changed *bool) bool {
 	reason, held := d.held(v, workspace, code)
 	if !held {
 		return false
 	}
 	if reason == "" {
-		*again = min(*again, turnPoll)
+		*delay = min(*delay, turnPollInterval)
 		return true
 	}
-	*again = min(*again, firstRetry)
-	if t := d.troubles[code]; t == nil || t.why != cannotServe+reason {
+	*delay = min(*delay, minRetryDelay)
+	if t := d.loadErrors[code]; t == nil || t.why != cannotServe+reason {
 		d.n.Log.Error("deployed code is left alone", "code", code, "reason", reason)
-		d.troubles[code] = &trouble{why: cannotServe + reason}
-		*news = true
+		d.loadErrors[code] = &loadError{why: cannotServe + reason}
+		*changed = true
 	}
 	return true
 }
 
-// cannotServe begins what a node says of code that it does not serve. The command line looks for its first word.
+// cannotServe is the prefix of a node's message about code that it does not serve. The command line
+// matches on its first word.
 const cannotServe = "cannot serve it: "
 
-// held tells whether this node does not import code for now, although its workspace needs it. If there is no reason, other nodes come first.
+// held reports whether this node must postpone importing code that its workspace needs. An empty
+// reason means that other nodes come first.
 func (d *deployments) held(v *state.View, workspace, code string) (reason string, held bool) {
 	if why := d.suspicion(code); why != "" {
 		return why, true
@@ -262,8 +275,8 @@ func (d *deployments) held(v *state.View, workspace, code string) (reason string
 		return "", false
 	}
 	alive := map[string]servingNode{}
-	for member, m := range d.n.inWorkspace(row) { // also those that are slow to answer
-		alive[member.ID] = servingNode{member.Name, m.Troubles[code] == "" && !offers(v, member.ID, code)}
+	for member, m := range d.n.inWorkspace(row) { // including unresponsive ones
+		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !offers(v, member.ID, code)}
 	}
 	next, lost := d.takeovers.isNext(code, d.n.Self, alive, d.n.Members.Removed, time.Now())
 	if lost != "" {
@@ -272,7 +285,7 @@ func (d *deployments) held(v *state.View, workspace, code string) (reason string
 	return "", !next
 }
 
-// suspicion says why no node should import code, "" if nothing is known against it.
+// suspicion returns why no node should import code, or "" if the code is not suspected.
 func (d *deployments) suspicion(code string) string {
 	const after = " ended while it took this code over. Deploy other code. If this code was not the cause, stop and start "
 	if _, is := d.takeovers.suspected(false)[code]; is {
@@ -291,7 +304,7 @@ func (d *deployments) suspicion(code string) string {
 	return ""
 }
 
-// offers tells whether a node has imported code.
+// offers reports whether a node has imported code.
 func offers(v *state.View, node, code string) bool {
 	for s := range v.SessionsByNode(node) {
 		if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == code }) {

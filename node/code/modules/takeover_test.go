@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Code that was being taken over when a node ended is suspect: new code for a while, old code after a second time, none after an orderly stop or a
-// start of the machine.
+// Code that was being taken over when a node ended is suspect: new code for a while, old code after
+// a second time, none after an orderly stop or a start of the machine.
 func TestSuspectCode(t *testing.T) {
 	dir := t.TempDir()
 	start := func(boot string) *takeovers {
@@ -49,13 +49,14 @@ func TestSuspectCode(t *testing.T) {
 		t.Errorf("after a start of the machine: %v", all)
 	}
 	crash(start("B"), "new@1", true)
-	start("B").forgive()
+	start("B").markCleanShutdown()
 	if all := start("B").suspected(false); len(all) != 0 {
 		t.Errorf("after an orderly stop: %v", all)
 	}
 }
 
-// Nodes that are killed while they start take over all code at that moment. What they have served before is not to blame, however new it is.
+// Nodes that are killed while they start take over all code at that moment. What they have served
+// before is not to blame, however new it is.
 func TestCodeThatWasServedIsTrusted(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *takeovers {
@@ -103,10 +104,10 @@ func TestTurns(t *testing.T) {
 	}
 	is(second, "b", now, true, "")
 	is(third, "c", now, false, "")
-	is(third, "c", now.Add(2*turnPatience), true, "") // the second is slow
+	is(third, "c", now.Add(2*turnTimeout), true, "") // the second is slow
 	delete(alive, "b")
-	is(third, "c", now.Add(2*turnPatience), false, "") // perhaps for a moment only
-	is(third, "c", now.Add(2*turnPatience+lostAfter), false, "second")
+	is(third, "c", now.Add(2*turnTimeout), false, "") // perhaps for a moment only
+	is(third, "c", now.Add(2*turnTimeout+lostAfter), false, "second")
 	removed = "b"
 	is(of("c"), "c", now, true, "")
 	alive["b"] = servingNode{"second", true}

@@ -37,15 +37,16 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	return modules, c.size, release, nil
 }
 
-// mayTry refuses code that this node would not serve. The error names a node that would, if there is one.
+// mayTry refuses code that this node would not serve. The error names a node that would, if there
+// is one.
 func (mods *Modules) mayTry(workspace *state.Workspace, spec json.RawMessage) error {
 	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && mods.Project == workspace.Project && mods.Workspace == workspace.Name
-	if serves && installs(spec, mods.Pool.Interpreter().Release(), mods.Pool.Interpreter().Platform) {
+	if serves && canInstall(spec, mods.Pool.Interpreter().Release(), mods.Pool.Interpreter().Platform) {
 		return nil
 	}
 	var hosts []string
 	for member, m := range mods.serving(workspace) {
-		if !member.Self && installs(spec, m.Python, m.Platform) {
+		if !member.Self && canInstall(spec, m.Python, m.Platform) {
 			hosts = append(hosts, member.ID)
 		}
 	}
@@ -53,19 +54,19 @@ func (mods *Modules) mayTry(workspace *state.Workspace, spec json.RawMessage) er
 	case len(hosts) > 0:
 		return &apitype.Error{Code: apitype.CodeImportFailed, Message: "this node does not run this code in the workspace " + workspace.Name, Hint: "ask another node", Ask: hosts[rand.IntN(len(hosts))]}
 	case serves:
-		return nil // it says why it cannot
+		return nil // the import will report why it cannot
 	}
 	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node runs code of the workspace " + workspace.Name + " now, so nothing can try it",
 		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}
 }
 
-// installs tells whether a node can make the environment of a deployment.
-func installs(spec json.RawMessage, python, platform string) bool {
+// canInstall reports whether a node can build a deployment's environment.
+func canInstall(spec json.RawMessage, python, platform string) bool {
 	var s environment.Spec
-	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Fits(python, platform) // a damaged one is refused where it is made
+	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Fits(python, platform) // a corrupt spec is refused when it is built
 }
 
-// serving gives the live nodes with Python that serve a workspace.
+// serving returns the live nodes with Python that serve a workspace.
 func (mods *Modules) serving(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
 	return func(yield func(gossip.Member, manifest) bool) {
 		for member, m := range mods.inWorkspace(workspace) {
@@ -76,7 +77,7 @@ func (mods *Modules) serving(workspace *state.Workspace) iter.Seq2[gossip.Member
 	}
 }
 
-// inWorkspace also gives those that have not answered for some seconds.
+// inWorkspace is like serving, but includes nodes that have not responded for a few seconds.
 func (mods *Modules) inWorkspace(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
 	return func(yield func(gossip.Member, manifest) bool) {
 		manifests := mods.Gossip.Manifests()
@@ -89,7 +90,7 @@ func (mods *Modules) inWorkspace(workspace *state.Workspace) iter.Seq2[gossip.Me
 	}
 }
 
-// deployable gives the manifests of the modules in which tasks and workflows were found.
+// deployable returns the manifests of the modules in which tasks and workflows were found.
 func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 	var plain []string
 	for _, m := range d.Modules {
@@ -116,7 +117,7 @@ func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 // CodeHosts implements api.Modules.
 func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []apitype.DeploymentHost) {
 	for member, m := range mods.serving(workspace) {
-		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, Trouble: m.Troubles[code]})
+		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, Trouble: m.Errors[code]})
 	}
 	return hosts
 }

@@ -8,24 +8,25 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 )
 
-// unpack writes a bundle into a new directory while the disk has room, because a small bundle may unpack to large files.
+// unpack extracts a bundle into a new directory for as long as the disk has room, because a small
+// bundle may expand to large files.
 func unpack(ctx context.Context, d *disk.Disk, content io.Reader, dir string) error {
-	ctx, done := d.WhileRoom(ctx)
+	ctx, done := d.CancelWhenFull(ctx)
 	defer done()
-	err := bundle.Unpack(lastingReader{ctx, content}, dir)
+	err := bundle.Unpack(contextReader{ctx, content}, dir)
 	if why := context.Cause(ctx); err != nil && why != nil {
 		err = why
 	}
 	return err
 }
 
-// lastingReader returns an error when its context ends.
-type lastingReader struct {
+// contextReader is a reader that fails once its context is done.
+type contextReader struct {
 	ctx  context.Context
 	from io.Reader
 }
 
-func (r lastingReader) Read(p []byte) (int, error) {
+func (r contextReader) Read(p []byte) (int, error) {
 	if err := context.Cause(r.ctx); err != nil {
 		return 0, err
 	}

@@ -1,4 +1,5 @@
-// Package reference writes the pages of the reference in node/docs from help texts, and compares them. Only tests use it.
+// Package reference generates the reference pages in node/docs from help texts and checks that they
+// are up to date. Only tests use it.
 package reference
 
 import (
@@ -13,7 +14,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Current fails if a page of node/docs differs from what was made now; with update it writes the page first. test is the one to run for that.
+// Current fails if a page in node/docs differs from the freshly generated text. If update is set,
+// it writes the page first. test names the test to run to update it.
 func Current(t testing.TB, page, text, test string, update bool) {
 	t.Helper()
 	path := filepath.Join("node", "docs", page)
@@ -34,25 +36,25 @@ func Current(t testing.TB, page, text, test string, update bool) {
 }
 
 var (
-	// quoted is a command that a help text shows within a sentence.
+	// quoted matches a command quoted in a sentence of a help text.
 	quoted = regexp.MustCompile(`'((?:coflux|pip|openssl|printf|systemctl|python|kill)[^']*)'`)
-	// word is a flag, a variable or a file that stands in a sentence.
+	// word matches a flag, variable or file name in a sentence.
 	word = regexp.MustCompile(`(^|[ (])(--?[a-z][a-z-]*(?:[= ][A-Z]+(?:=[A-Z]+)?\b|=[a-z0-9,=]*[a-z0-9]| json\b)?|[A-Z]+_[A-Z_]+|/[a-z]+/[a-z_/.]*[a-z]/?|@task\([^)]*\))`)
-	// code is what is code already.
+	// code matches text that is already formatted as code.
 	code = regexp.MustCompile("`[^`]*`")
-	// special are characters that Markdown would take for marks.
+	// special escapes the characters that Markdown would treat as markup.
 	special = strings.NewReplacer("<", "&lt;", "*", `\*`, "_", `\_`, "[", `\[`)
 )
 
-// Sentence is a text of a help as Markdown: what is typed becomes code.
+// Sentence converts help text to Markdown, formatting what users type as code.
 func Sentence(text string) string {
 	text = quoted.ReplaceAllString(text, "`$1`")
-	text = outside(text, func(s string) string { return word.ReplaceAllString(s, "$1`$2`") })
-	return outside(text, special.Replace)
+	text = outsideCode(text, func(s string) string { return word.ReplaceAllString(s, "$1`$2`") })
+	return outsideCode(text, special.Replace)
 }
 
-// outside changes what is not code.
-func outside(text string, change func(string) string) string {
+// outsideCode applies change to the parts of text that are not code.
+func outsideCode(text string, change func(string) string) string {
 	var out strings.Builder
 	at := 0
 	for _, m := range code.FindAllStringIndex(text, -1) {
@@ -62,7 +64,7 @@ func outside(text string, change func(string) string) string {
 	return out.String() + change(text[at:])
 }
 
-// Prose is a help text of several paragraphs as Markdown. Indented lines are examples.
+// Prose converts a help text of several paragraphs to Markdown. Indented lines are examples.
 func Prose(help string) string {
 	var out strings.Builder
 	examples := false
@@ -86,7 +88,7 @@ func Prose(help string) string {
 	return strings.TrimLeft(regexp.MustCompile(`\n{3,}`).ReplaceAllString(out.String(), "\n\n"), "\n")
 }
 
-// Flags lists flags with what they take, what they mean and their defaults.
+// Flags lists flags with their arguments, descriptions and defaults.
 func Flags(flags []*pflag.Flag) string {
 	var out strings.Builder
 	for _, f := range flags {
@@ -103,7 +105,7 @@ func Flags(flags []*pflag.Flag) string {
 	return out.String()
 }
 
-// Default says what holds if a flag is not given, "" if that is nothing, zero or no.
+// Default describes a flag's default value. It returns "" if the default is empty, zero or false.
 func Default(f *pflag.Flag) string {
 	switch f.DefValue {
 	case "", "false", "0", "[]", "0s":

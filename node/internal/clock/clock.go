@@ -1,4 +1,4 @@
-// Package clock has the clocks and pauses that several parts of a node use.
+// Package clock provides the clocks and the sleep function shared by several parts of a node.
 package clock
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Pause waits. It returns false if ctx ended first.
+// Pause sleeps for d. It returns false if ctx is done first.
 func Pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -6,10 +6,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Boot is CLOCK_BOOTTIME: it goes on while the machine sleeps, so that a lease ends in time.
+// Boot returns CLOCK_BOOTTIME, which keeps running while the machine is suspended, so that leases
+// expire on time.
 func Boot() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 
-// Awake is CLOCK_MONOTONIC: it stands still while the machine sleeps.
+// Awake returns CLOCK_MONOTONIC, which stops while the machine is suspended.
 func Awake() time.Duration { return readClock(unix.CLOCK_MONOTONIC) }
 
 func readClock(id int32) time.Duration {

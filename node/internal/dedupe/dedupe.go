@@ -1,36 +1,36 @@
-// Package dedupe remembers the latest ids of something that may arrive twice.
+// Package dedupe tracks recent IDs in order to detect duplicates.
 package dedupe
 
 import "github.com/cespare/xxhash/v2"
 
-// most is how many ids are remembered.
-const most = 1 << 17
+// maxIDs is how many IDs are retained.
+const maxIDs = 1 << 17
 
-// IDs holds the latest ids that were added, as 64-bit hashes. It has no lock of its own.
+// IDs holds the most recently added IDs, as 64-bit hashes. It is not safe for concurrent use.
 type IDs struct {
 	known map[uint64]bool
-	order []uint64 // a ring once it is full
+	order []uint64 // a ring buffer once it is full
 	next  int
 }
 
-// New returns an empty memory.
+// New returns an empty set.
 func New() *IDs { return &IDs{known: map[uint64]bool{}} }
 
-// Add remembers an id, and forgets the oldest one if there are too many.
+// Add adds an ID, evicting the oldest one if the set is full.
 func (r *IDs) Add(id string) {
 	h := xxhash.Sum64String(id)
 	if r.known[h] {
 		return
 	}
 	r.known[h] = true
-	if len(r.order) < most {
+	if len(r.order) < maxIDs {
 		r.order = append(r.order, h)
 		return
 	}
 	delete(r.known, r.order[r.next])
 	r.order[r.next] = h
-	r.next = (r.next + 1) % most
+	r.next = (r.next + 1) % maxIDs
 }
 
-// Has tells whether an id was added lately.
+// Has reports whether an ID was added recently.
 func (r *IDs) Has(id string) bool { return r.known[xxhash.Sum64String(id)] }

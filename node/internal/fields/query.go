@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// DecodeQuery decodes query parameters into the struct that out points to, and returns a refusal for
-// the first invalid one. The json tags name the parameters, and say which are optional. Fields are
-// strings, or integers with the tags range:"MIN,MAX" and, unless it is 0, default:"N".
+// DecodeQuery decodes query parameters into the struct that out points to, and returns a refusal
+// for the first invalid one. The json tags name the parameters, and say which are optional. Fields
+// are strings, or integers with the tags range:"MIN,MAX" and, unless it is 0, default:"N".
 func DecodeQuery(query url.Values, out any) error {
 	v := reflect.ValueOf(out).Elem()
 	for _, f := range fieldsOf(v.Type()) {

@@ -1,4 +1,4 @@
-// Package panics keeps a panic from ending the node.
+// Package panics keeps a panic from crashing the node.
 package panics
 
 import (
@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Call calls f, which handles something from outside: a frame, a request, a module. If f panics, the log has the stack, the node goes on, and the caller
-// gets an error (node/RULES.md 13).
+// Call calls f, which handles external input such as a frame, a request or a module. If f panics,
+// Call logs the stack and returns an error, and the node keeps running (node/RULES.md 13).
 func Call(log hclog.Logger, what string, f func()) error {
 	err := state.Contain(func() error { f(); return nil })
 	var bug *state.Panic
@@ -20,8 +20,9 @@ func Call(log hclog.Logger, what string, f func()) error {
 	return err
 }
 
-// Handler serves requests with h. Go's server would survive a panic too, but without a line in the log. The connection is closed, so that the
-// client does not take half an answer for a whole one.
+// Handler wraps h to log panics. Go's server would also survive a panic, but without an entry in
+// the log. The connection is closed, so that the client does not mistake a partial response for a
+// complete one.
 func Handler(log hclog.Logger, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		aborted := false

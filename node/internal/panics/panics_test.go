@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
-// If a request of another node panics, its answer breaks off and the log has the stack. An answer that breaks off on purpose is no bug.
+// If a request of another node panics, its answer breaks off and the log has the stack. An answer
+// that breaks off on purpose is no bug.
 func TestPanicAtARequest(t *testing.T) {
 	for _, c := range []struct {
 		with any

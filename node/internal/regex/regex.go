@@ -1,4 +1,5 @@
-// Package regex matches regular expressions (RE2) that come from clients. The cost of a match is known before, and a match ends when its request does.
+// Package regex matches regular expressions (RE2) supplied by clients. The cost of a match is known
+// in advance, and a match stops when its request ends.
 package regex
 
 import (
@@ -18,30 +19,31 @@ type Pattern struct {
 	size int
 }
 
-// Compile allows a pattern so many instructions. Ordinary patterns have fewer than a hundred; repetitions within repetitions
-// multiply: ((a{1,30}){1,30}) has more than a thousand. The error says what is wrong with the text, without repeating it.
-func Compile(text string, most int) (*Pattern, error) {
+// Compile compiles a pattern of at most maxInsts instructions. Ordinary patterns have fewer than a
+// hundred, but nested repetitions multiply: ((a{1,30}){1,30}) has more than a thousand. The error
+// describes the problem without repeating the pattern.
+func Compile(text string, maxInsts int) (*Pattern, error) {
 	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
-		return nil, plain(err)
+		return nil, trimErrorPrefix(err)
 	}
 	program, err := syntax.Compile(tree.Simplify())
 	if err != nil {
-		return nil, plain(err)
+		return nil, trimErrorPrefix(err)
 	}
-	if size := len(program.Inst); size > most {
+	if size := len(program.Inst); size > maxInsts {
 		return nil, fmt.Errorf("it is too large: it compiles to %d instructions, at most %d are allowed; use smaller or fewer repetitions like {1,30}",
-			size, most)
+			size, maxInsts)
 	}
 	compiled, err := regexp.Compile(text)
 	if err != nil {
-		return nil, plain(err)
+		return nil, trimErrorPrefix(err)
 	}
 	return &Pattern{compiled, tree, len(program.Inst)}, nil
 }
 
-// Literal is the longest text that each match is known to contain, "" if there is none. If fold is true, a match may have it in other letters, small
-// or large.
+// Literal returns the longest string that every match is known to contain, or "" if there is none.
+// If fold is true, a match may contain it in a different case.
 func (p *Pattern) Literal() (text string, fold bool) { return literal(p.tree) }
 
 func literal(tree *syntax.Regexp) (longest string, fold bool) {
@@ -58,37 +60,39 @@ func literal(tree *syntax.Regexp) (longest string, fold bool) {
 	return longest, fold
 }
 
-func plain(err error) error {
+func trimErrorPrefix(err error) error {
 	return errors.New(strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 }
 
-// Steps is the most that matching a text can take: each instruction for each byte. A processor does some hundred million in a second.
+// Steps returns the worst-case cost of matching text: every instruction forevery byte. A CPU runs
+// several hundred million steps per second.
 func (p *Pattern) Steps(text string) int64 { return int64(p.size) * int64(len(text)) }
 
-// quick is how many steps are taken without asking whether they are still wanted.
-const quick = 1 << 20
+// stepsPerCheck is how many steps run between checks for cancellation.
+const stepsPerCheck = 1 << 20
 
-// Match tells whether the text has a match. It asks over from time to time, and gives up with false once that says yes.
-func (p *Pattern) Match(text string, over func() bool) bool {
-	if p.Steps(text) <= quick {
+// Match reports whether text contains a match. It calls canceled periodically, and returns false
+// once that returns true.
+func (p *Pattern) Match(text string, canceled func() bool) bool {
+	if p.Steps(text) <= stepsPerCheck {
 		return p.MatchString(text)
 	}
-	r := &reader{text: text, over: over, every: quick / p.size}
+	r := &reader{text: text, canceled: canceled, every: stepsPerCheck / p.size}
 	return p.MatchReader(r) && !r.ended
 }
 
-// reader gives the runes of a text, until it is over.
+// reader yields the runes of a string until it is canceled.
 type reader struct {
-	text  string
-	over  func() bool
-	every int // runes between two questions
-	read  int
-	ended bool
+	text     string
+	canceled func() bool
+	every    int // runes between checks for cancellation
+	read     int
+	ended    bool
 }
 
 // ReadRune implements io.RuneReader.
 func (r *reader) ReadRune() (rune, int, error) {
-	if r.read++; r.read%r.every == 0 && r.over() {
+	if r.read++; r.read%r.every == 0 && r.canceled() {
 		r.ended = true
 	}
 	if r.text == "" || r.ended {

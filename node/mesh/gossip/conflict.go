@@ -9,26 +9,26 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A node that restarts on another port conflicts with its own past until the
-// past is declared dead, so only a conflict that lasts is two live nodes.
+// A node that restarts on another port conflicts with its previous incarnation until that is
+// declared dead, so only a lasting conflict indicates two live nodes.
 const (
-	conflictLasts  = 6 * time.Second
-	conflictForget = 30 * time.Second
-	reclaimAfter   = 100 * time.Millisecond // memberlist's 0 would never give a dead node's id to another address
-	reassertEvery  = 250 * time.Millisecond
-	reassertFor    = 4 * time.Second
-	tidyEvery      = time.Second // what the run loop does when it has nothing to repeat
+	conflictThreshold = 6 * time.Second
+	conflictTTL       = 30 * time.Second
+	reclaimAfter      = 100 * time.Millisecond // memberlist's 0 would never give a dead node's ID to another address
+	reassertInterval  = 250 * time.Millisecond
+	reassertFor       = 4 * time.Second
+	pruneInterval     = time.Second // the run loop's interval when it has nothing to reassert
 )
 
-// ConflictError says that two live nodes use one id.
+// ConflictError reports that two live nodes use the same ID.
 type ConflictError struct {
 	ID              string
-	Addr, OtherAddr string // gossip addresses: the one in the list here, and the one refused
+	Addr, OtherAddr string // gossip addresses: the one in the member list, and the refused one
 	Boot, OtherBoot string
 	Self            bool // this node is one of the two
 }
 
-// Error says what to do about it.
+// Error describes the conflict and how to resolve it.
 func (e *ConflictError) Error() string {
 	return fmt.Sprintf("two live nodes use the id %s, one at %s and one at %s: stop one of them, and give a copied node an empty data directory", e.ID, e.Addr, e.OtherAddr)
 }
@@ -52,25 +52,25 @@ func nodeAddr(n *memberlist.Node) string {
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
 
-// conflicts is owned by the run loop. Others refuse a node at a new address
-// until they have given up its past, and do not ask again: so a node repeats
-// that it is alive for a while after its start and after each refusal.
+// conflicts is owned by the run loop. Other nodes refuse a node at a new address until they have
+// declared its previous incarnation dead, and do not query it again. A node therefore reasserts
+// that it is alive for a while after it starts and after each refusal.
 type conflicts struct {
 	seen     map[string]*sighting // by id and both addresses
-	reassert time.Time            // until when to repeat it
+	reassert time.Time            // until when to reassert
 }
 
 func (c *conflicts) due(now time.Time) bool { return now.Before(c.reassert) }
 
 type sighting struct {
 	first, last time.Time
-	told        bool
+	reported    bool
 }
 
-// note records a conflict, and returns it when it has lasted long enough to be reported.
-func (c *conflicts) note(e *ConflictError, now time.Time) error {
+// record records a conflict, and returns it once it has lasted long enough to be reported.
+func (c *conflicts) record(e *ConflictError, now time.Time) error {
 	for k, s := range c.seen {
-		if now.Sub(s.last) > conflictForget {
+		if now.Sub(s.last) > conflictTTL {
 			delete(c.seen, k)
 		}
 	}
@@ -81,12 +81,12 @@ func (c *conflicts) note(e *ConflictError, now time.Time) error {
 		c.seen[key] = s
 	}
 	s.last = now
-	if e.Self && !s.told {
+	if e.Self && !s.reported {
 		c.reassert = now.Add(reassertFor)
 	}
-	if s.told || now.Sub(s.first) < conflictLasts {
+	if s.reported || now.Sub(s.first) < conflictThreshold {
 		return nil
 	}
-	s.told = true
+	s.reported = true
 	return e
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate is what memberlist calls. Membership events and conflicts arrive
-// under memberlist's node lock: nothing here calls back into it or waits.
+// delegate receives memberlist's callbacks. Membership events and conflicts arrive under
+// memberlist's node lock, so nothing here may call back into memberlist or block.
 type delegate struct{ g *Gossip }
 
 var (
@@ -20,8 +20,8 @@ var (
 	_ memberlist.PingDelegate     = delegate{}
 )
 
-// NodeMeta must not exceed the limit: memberlist panics. New and SetMeta have
-// checked every part, so the empty answer is never given in practice.
+// NodeMeta must not exceed the limit, or memberlist panics. New and SetMeta have validated every
+// field, so in practice it never returns nil.
 func (d delegate) NodeMeta(limit int) []byte {
 	b, err := d.g.currentMeta().encode()
 	if err != nil || len(b) > limit {
@@ -30,7 +30,7 @@ func (d delegate) NodeMeta(limit int) []byte {
 	return b
 }
 
-// NotifyMsg runs in the packet loop: what does not fit into the queue is dropped.
+// NotifyMsg runs in the packet loop, so it drops messages when the queue is full.
 func (d delegate) NotifyMsg(b []byte) {
 	if len(b) > maxHint {
 		return
@@ -56,12 +56,12 @@ func (d delegate) LocalState(bool) []byte {
 }
 
 func (d delegate) MergeRemoteState(b []byte, _ bool) {
-	d.g.walled("the state of a member", func() { d.merge(b) })
+	d.g.recoverCall("the state of a member", func() { d.merge(b) })
 }
 
 func (d delegate) merge(b []byte) {
 	m, err := decodeState(b)
-	if err != nil || !d.g.wants(m.ID, m.Hash) {
+	if err != nil || !d.g.needsContent(m.ID, m.Hash) {
 		return
 	}
 	if content, err := uncompress(m.Gzip, m.Hash); err == nil {
@@ -71,12 +71,12 @@ func (d delegate) merge(b []byte) {
 
 func (d delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 func (d delegate) NotifyUpdate(n *memberlist.Node) {
-	d.g.walled("news of a member", func() { d.g.upsert(n) })
+	d.g.recoverCall("news of a member", func() { d.g.upsert(n) })
 }
-func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.gone(n.Name) }
+func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.markGone(n.Name) }
 
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
-	d.g.walled("a conflict of members", func() {
+	d.g.recoverCall("a conflict of members", func() {
 		select {
 		case d.g.conflictC <- conflictOf(existing, other, d.g.cfg.NodeID):
 		default:
@@ -90,8 +90,9 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []by
 	d.g.answered(n.Name)
 }
 
-// walled calls f, which handles a message of another node. If f panics, the log has the stack, and the node goes on.
-func (g *Gossip) walled(what string, f func()) {
+// recoverCall calls f, which handles a message from another node. If f panics, the stack is logged
+// and the node keeps running.
+func (g *Gossip) recoverCall(what string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			g.log.Error("the node ran into a bug and goes on", "with", what, "panic", p, "stack", string(debug.Stack()))
@@ -100,15 +101,15 @@ func (g *Gossip) walled(what string, f func()) {
 	f()
 }
 
-// maxHint bounds a user message; hints are the only ones there are.
+// maxHint is the maximum size of a user message. Hints are the only user messages.
 const maxHint = 512
 
-// hint tells others that a member did not answer this node.
+// hint notifies other nodes that a member did not answer this node.
 type hint struct {
 	Suspect string `json:"suspect"`
 	Boot    string `json:"boot"`
 	By      string `json:"by"`
-	Seq     uint64 `json:"seq"` // of By's hints, growing also over its restarts: one arrives several times
+	Seq     uint64 `json:"seq"` // numbers By's hints, even across restarts, to detect duplicates
 }
 
 func decodeHint(b []byte) (hint, bool) {
@@ -119,21 +120,21 @@ func decodeHint(b []byte) (hint, bool) {
 	return h, true
 }
 
-// unanswered is called by memberlist each time a direct probe of a member got
-// no answer in time, before it asks others; memberlist keeps its own suspicion
-// to itself, so this is where it becomes visible.
+// unanswered is called by memberlist each time a direct probe of a member times out, before it
+// probes through other nodes. memberlist does not expose its own suspicion, so this is where that
+// becomes visible.
 func (g *Gossip) unanswered(id string) bool {
 	m, _ := g.Lookup(id)
 	h := hint{Suspect: id, Boot: m.Boot, By: g.cfg.NodeID, Seq: g.hintSeq.Add(1)}
 	if b, err := json.Marshal(h); err == nil && len(b) <= maxHint {
 		g.queue.QueueBroadcast(&broadcast{key: id, msg: b})
 	}
-	g.doubt(id, g.cfg.NodeID)
+	g.recordMissedProbe(id, g.cfg.NodeID)
 	return false // do not disable the fallback ping over TCP
 }
 
-// takeHint counts each hint of another member once. Run loop only.
-func (g *Gossip) takeHint(b []byte, seen map[string]uint64) {
+// handleHint counts each hint from another member once. It is called only from the run loop.
+func (g *Gossip) handleHint(b []byte, seen map[string]uint64) {
 	h, ok := decodeHint(b)
 	if !ok || h.By == g.cfg.NodeID {
 		return
@@ -143,7 +144,7 @@ func (g *Gossip) takeHint(b []byte, seen map[string]uint64) {
 	}
 	seen[h.By] = h.Seq
 	if m, known := g.Lookup(h.Suspect); known && m.Boot == h.Boot {
-		g.doubt(h.Suspect, h.By)
+		g.recordMissedProbe(h.Suspect, h.By)
 	}
 }
 

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	fetchTimeout = 5 * time.Second
-	fetchFirst   = 100 * time.Millisecond
-	fetchMax     = 5 * time.Second
+	fetchTimeout    = 5 * time.Second
+	minFetchBackoff = 100 * time.Millisecond
+	maxFetchBackoff = 5 * time.Second
 )
 
-// SetManifest announces the content that this node offers now; gossip does not
-// look into it. nil withdraws it. It may be called before Start.
+// SetManifest announces the content that this node currently offers, which is opaque to gossip. nil
+// withdraws it. It may be called before Start.
 func (g *Gossip) SetManifest(content []byte) error {
 	m := manifest{ID: g.cfg.NodeID}
 	if content != nil {
@@ -34,7 +34,7 @@ func (g *Gossip) SetManifest(content []byte) error {
 	return nil
 }
 
-// Manifest finds content by its hash, for the node that asks for it by Fetch.
+// Manifest returns the content with the given hash, to serve another node's Fetch.
 func (g *Gossip) Manifest(hash string) ([]byte, bool) {
 	g.mu.Lock()
 	own := g.own
@@ -52,8 +52,8 @@ func (g *Gossip) Manifest(hash string) ([]byte, bool) {
 	return content, err == nil
 }
 
-// Manifests maps node ids to content, for members that are not gone. The
-// content must not be changed.
+// Manifests returns the content by node ID, for members that are not gone. The caller must not
+// modify the content.
 func (g *Gossip) Manifests() map[string][]byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,8 +66,8 @@ func (g *Gossip) Manifests() map[string][]byte {
 	return out
 }
 
-// wants says whether the content behind a hash is announced by that member and missing here.
-func (g *Gossip) wants(id, hash string) bool {
+// needsContent reports whether the member announces the given hash and its content is missing here.
+func (g *Gossip) needsContent(id, hash string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r := g.rows[id]
@@ -93,7 +93,7 @@ func (g *Gossip) fetchLoop(ctx context.Context) {
 		case <-g.fetchC:
 		}
 		for _, m := range g.Members() {
-			if g.wants(m.ID, m.ManifestHash) && g.claimFetch(m.ID) {
+			if g.needsContent(m.ID, m.ManifestHash) && g.claimFetch(m.ID) {
 				g.wg.Add(1)
 				go g.fetch(ctx, m.ID)
 			}
@@ -111,7 +111,7 @@ func (g *Gossip) claimFetch(id string) bool {
 	return true
 }
 
-// fetch goes on until it has what the member announces, or the member is gone.
+// fetch retries until it has the content that the member announces, or the member is gone.
 func (g *Gossip) fetch(ctx context.Context, id string) {
 	defer g.wg.Done()
 	defer func() {
@@ -119,14 +119,14 @@ func (g *Gossip) fetch(ctx context.Context, id string) {
 		delete(g.fetching, id)
 		g.mu.Unlock()
 		if g.cfg.Fetch != nil {
-			kick(g.fetchC) // something may have been announced since the last look
+			kick(g.fetchC) // something may have been announced since the last check
 		}
 	}()
 	wait := backoff.NewExponentialBackOff()
-	wait.InitialInterval, wait.MaxInterval = fetchFirst, fetchMax
+	wait.InitialInterval, wait.MaxInterval = minFetchBackoff, maxFetchBackoff
 	for {
 		m, ok := g.Lookup(id)
-		if !ok || !g.wants(id, m.ManifestHash) {
+		if !ok || !g.needsContent(id, m.ManifestHash) {
 			return
 		}
 		content, err := g.fetchOnce(ctx, m)

@@ -1,4 +1,5 @@
-// Package gossip finds the members of the mesh, and says which of them answer and what code they offer.
+// Package gossip discovers the members of the mesh, and tracks which of them respond and what code
+// they offer.
 package gossip
 
 import (
@@ -20,7 +21,7 @@ import (
 // Config is everything a Gossip needs. NodeID and Logger are required.
 type Config struct {
 	NodeID  string // memberlist's node name, the only identity
-	Name    string // for people
+	Name    string // display name
 	Boot    string // new at each start of the process
 	Version string
 	Schema  int    // the highest schema number that the program supports
@@ -28,34 +29,37 @@ type Config struct {
 
 	BindAddr string // IP address
 	BindPort int    // 0: any free port
-	// AdvertiseAddr is an address or a name under which others reach this
-	// node's three ports; empty: the bound address. AdvertisePort 0: the bound port.
+	// AdvertiseAddr is the address or name at which others reach this node's three ports; if empty,
+	// the bound address. If AdvertisePort is 0, the bound port is used.
 	AdvertiseAddr      string
 	AdvertisePort      int
 	PeerPort, HTTPPort int
 
-	Join            []string // host:port, resolved at every dial, tried for ever
-	Known           []string // gossip addresses of members of an earlier start: hints, looked up like lost members
+	Join            []string // host:port, resolved at every dial, retried forever
+	Known           []string // gossip addresses from an earlier start; hints, probed like lost members
 	BootstrapExpect int
 	HasState        bool
 	ClusterID       string
-	SecretKeys      [][]byte // of 32 bytes; the first encrypts, all of them open. None: nothing is encrypted
+	SecretKeys      [][]byte // 32 bytes each; the first encrypts, all decrypt; none = no encryption
 
 	Logger hclog.Logger
-	// Fetch brings a manifest's content from the member that announced it.
-	// Without it, manifests travel by push/pull alone.
+	// Fetch downloads a manifest's content from the member that announced it. If it is nil,
+	// manifests are exchanged only by push/pull.
 	Fetch func(ctx context.Context, from Member, hash string) ([]byte, error)
-	// OnConflict is called when two live nodes use one id; see ConflictError.
+	// OnConflict is called when two live nodes use the same ID; see ConflictError.
 	OnConflict func(error)
-	// OnRefused is called when this node can join no other node because its secret is not that of the mesh.
+	// OnRefused is called when this node cannot join any other node because its secret differs from
+	// the mesh's.
 	OnRefused func(error)
-	// OnJoining gets each connection that begins with TLS, from a machine that does not know the secret and wants to join. It may run for long, and
-	// closes the connection.
+	// OnJoining receives each connection that starts with TLS, which comes from a machine that
+	// lacks the secret and is requesting to join. It may run for a long time, and must close the
+	// connection.
 	OnJoining func(net.Conn)
 	Transport memberlist.Transport // nil: UDP and TCP on BindAddr
 }
 
-// Gossip is one node's part in the membership. Its methods that read may be called at any time. Before Start, there are no members.
+// Gossip is one node's participation in the membership protocol. Its read methods may be called at
+// any time. Before Start, there are no members.
 type Gossip struct {
 	cfg       Config
 	log       hclog.Logger
@@ -65,29 +69,29 @@ type Gossip struct {
 	hintSeq   atomic.Uint64
 	conflictC chan *ConflictError
 	fetchC    chan struct{} // a manifest may be missing
-	metaC     chan struct{} // the own metadata is to be announced
-	syncC     chan struct{} // a state sync with some member is wanted
+	metaC     chan struct{} // this node's metadata should be announced
+	syncC     chan struct{} // a state sync with some member is needed
 	lookup    func(ctx context.Context, host string) ([]string, error)
 	keyring   *memberlist.Keyring
 
-	life    sync.Mutex // serialises Start, Leave and Stop
+	life    sync.Mutex // serializes Start, Leave and Stop
 	ml      *memberlist.Memberlist
 	cancel  context.CancelFunc
 	stopped bool
 	wg      sync.WaitGroup
 
-	mu       sync.Mutex // guards the rest; held shortly, never while calling memberlist
+	mu       sync.Mutex // guards the rest; held briefly, never while calling memberlist
 	meta     meta
 	own      manifest
 	rows     map[string]*row
 	fetching map[string]bool
-	// vacant are the addresses of Join without a node, with the time since when.
+	// vacant maps the Join addresses that have no node to the time since when.
 	vacant  map[string]time.Time
 	subs    map[int]chan struct{}
 	nextSub int
 }
 
-// New checks the configuration.
+// New validates the configuration and returns a Gossip.
 func New(cfg Config) (*Gossip, error) {
 	if cfg.NodeID == "" {
 		return nil, errors.New("gossip needs a node id, none was given")
@@ -139,7 +143,8 @@ func first(keys [][]byte) []byte {
 	return keys[0]
 }
 
-// UseKeys replaces the keys that gossip was made with, which must have been some. The first one encrypts.
+// UseKeys replaces the encryption keys. The first one encrypts. The Gossip must have been created
+// with at least one key.
 func (g *Gossip) UseKeys(keys [][]byte) error {
 	for _, key := range keys {
 		if err := g.keyring.AddKey(key); err != nil {
@@ -160,7 +165,7 @@ func (g *Gossip) UseKeys(keys [][]byte) error {
 	return nil
 }
 
-// Start listens and begins to look for the others. ctx bounds the start only.
+// Start listens and begins to discover other nodes. ctx bounds only the start.
 func (g *Gossip) Start(ctx context.Context) error {
 	g.life.Lock()
 	defer g.life.Unlock()
@@ -187,7 +192,8 @@ func (g *Gossip) Start(ctx context.Context) error {
 	return nil
 }
 
-// Leave tells the others that this node leaves, and waits at most timeout until one of them knows. It changes nothing else: call Stop after it.
+// Leave announces that this node is leaving, and waits up to timeout for another node to receive
+// that. It does nothing else, so call Stop afterwards.
 func (g *Gossip) Leave(timeout time.Duration) {
 	g.life.Lock()
 	defer g.life.Unlock()
@@ -199,7 +205,8 @@ func (g *Gossip) Leave(timeout time.Duration) {
 	}
 }
 
-// Stop ends gossip without telling the others. It waits, and may be called again.
+// Stop stops gossip without notifying other nodes, and waits for it to finish. It may be called
+// more than once.
 func (g *Gossip) Stop() {
 	g.life.Lock()
 	defer g.life.Unlock()
@@ -217,35 +224,35 @@ func (g *Gossip) Stop() {
 	g.wg.Wait()
 }
 
-// runLoop owns the conflicts and works off what must not wait in memberlist's loops.
+// runLoop owns the conflicts and handles the work that must not block memberlist's loops.
 func (g *Gossip) runLoop(ctx context.Context) {
 	defer g.wg.Done()
-	tick := time.NewTicker(reassertEvery)
+	tick := time.NewTicker(reassertInterval)
 	defer tick.Stop()
-	hints := map[string]uint64{} // the last one of each member
+	hints := map[string]uint64{} // the last sequence number from each member
 	c := conflicts{seen: map[string]*sighting{}, reassert: time.Now().Add(reassertFor)}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case b := <-g.hintC:
-			g.walled("a hint", func() { g.takeHint(b, hints) })
+			g.recoverCall("a hint", func() { g.handleHint(b, hints) })
 		case e := <-g.conflictC:
-			tick.Reset(reassertEvery)
-			if err := c.note(e, time.Now()); err != nil {
+			tick.Reset(reassertInterval)
+			if err := c.record(e, time.Now()); err != nil {
 				g.log.Error("two live nodes use one id", "node", e.ID, "error", err)
 				if g.cfg.OnConflict != nil {
 					g.cfg.OnConflict(err)
 				}
 			}
 		case <-tick.C:
-			g.tidy()
+			g.prune()
 			g.memberLog.tally(time.Now())
 			if c.due(time.Now()) {
 				kick(g.metaC)
 				kick(g.syncC)
 			} else {
-				tick.Reset(tidyEvery)
+				tick.Reset(pruneInterval)
 			}
 		}
 	}
@@ -257,7 +264,7 @@ func (g *Gossip) currentMeta() meta {
 	return g.meta
 }
 
-// SetMeta announces the cluster id of the node, and whether it has state. It may be called before Start.
+// SetMeta announces the node's cluster ID and whether it has state. It may be called before Start.
 func (g *Gossip) SetMeta(clusterID string, hasState bool) error {
 	if err := checkText("cluster id", clusterID, maxCluster); err != nil {
 		return err
@@ -271,8 +278,8 @@ func (g *Gossip) SetMeta(clusterID string, hasState bool) error {
 	return nil
 }
 
-// metaLoop announces the node's metadata anew; UpdateNode waits for a
-// transmission, so it has a loop of its own.
+// metaLoop re-announces the node's metadata. It is a separate loop because UpdateNode waits for a
+// transmission.
 func (g *Gossip) metaLoop(ctx context.Context) {
 	defer g.wg.Done()
 	for {
@@ -290,7 +297,7 @@ func (g *Gossip) metaLoop(ctx context.Context) {
 	}
 }
 
-// BoundPort is the gossip port in use; 0 before Start.
+// BoundPort returns the gossip port in use, or 0 before Start.
 func (g *Gossip) BoundPort() int {
 	m, ok := g.Lookup(g.cfg.NodeID)
 	if !ok {

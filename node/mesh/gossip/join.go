@@ -14,30 +14,32 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A node that has found no other node asks again after joinFirst, and later after up to joinMax. A node that has found some calls on the address of a
-// missing member every lostEvery, because after a partition each side has forgotten the other, and only a new join heals it.
+// A node that has found no other node retries with a backoff from minJoinBackoff to maxJoinBackoff.
+// A node that has found some probes the address of a missing member every lostProbeInterval,
+// because after a partition each side has dropped the other, and only a new join heals it.
 const (
-	joinFirst = 200 * time.Millisecond
-	joinMax   = 5 * time.Second
-	lostEvery = 3 * time.Second // a new mesh is created only after twice that: see node/create.go
-	// For the first minute a node looks for lost members more often: when several start again at once they may find each other
-	// and not those that went on.
-	lostEarly, early = time.Second, time.Minute
+	minJoinBackoff    = 200 * time.Millisecond
+	maxJoinBackoff    = 5 * time.Second
+	lostProbeInterval = 3 * time.Second // a new mesh is created only after twice this; see node/create.go
+	// During its first minute a node probes for lost members more often: when several nodes restart
+	// at once, they may find each other but not the nodes that kept running.
+	startupProbeInterval, startupPeriod = time.Second, time.Minute
 )
 
-// joinLoop asks the configured peers until one of them answers, and again whenever this node is alone. After that it calls
-// on one address at a time where a member is missing, for as long as the node runs.
+// joinLoop contacts the configured peers until one of them answers, and again whenever this node is
+// alone. After that it probes the addresses of missing members, one at a time, for as long as the
+// node runs.
 func (g *Gossip) joinLoop(ctx context.Context) {
 	defer g.wg.Done()
 	wait := backoff.NewExponentialBackOff()
-	wait.InitialInterval, wait.MaxInterval = joinFirst, joinMax
+	wait.InitialInterval, wait.MaxInterval = minJoinBackoff, maxJoinBackoff
 	answered, turn := false, 0
 	began := time.Now()
-	var told time.Time // when it was last said that no node answers
+	var lastLogged time.Time // when it was last logged that no node answers
 	for {
-		pause := lostEvery
-		if time.Since(began) < early {
-			pause = lostEarly
+		pause := lostProbeInterval
+		if time.Since(began) < startupPeriod {
+			pause = startupProbeInterval
 		}
 		if !answered || g.alone() {
 			err := g.join(ctx, slices.Concat(g.cfg.Join, g.lost()))
@@ -46,37 +48,38 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			case answered:
 				wait.Reset()
 			case errors.Is(err, errOtherSecret) && g.cfg.OnRefused != nil:
-				pause = joinMax
+				pause = maxJoinBackoff
 				g.cfg.OnRefused(err)
 			default:
 				pause = wait.NextBackOff()
-				level, often := hclog.Info, time.Duration(0)
-				if errors.Is(err, errOwn) || errors.Is(err, errOtherPort) { // waiting does not help
+				level, logInterval := hclog.Info, time.Duration(0)
+				if errors.Is(err, errOnlySelf) || errors.Is(err, errOtherPort) { // waiting does not help
 					level = hclog.Warn
-				} else if time.Since(began) > early {
-					level, often = hclog.Warn, time.Minute
+				} else if time.Since(began) > startupPeriod {
+					level, logInterval = hclog.Warn, time.Minute
 				}
-				if time.Since(told) < often {
+				if time.Since(lastLogged) < logInterval {
 					break
 				}
-				told = time.Now()
+				lastLogged = time.Now()
 				g.log.Log(level, "no other node answers yet", "next_try_in", pause.Round(time.Millisecond), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 			}
-		} else if peers := append(g.unmet(), g.lost()...); len(peers) > 0 {
+		} else if peers := append(g.missingPeers(), g.lost()...); len(peers) > 0 {
 			turn++
 			peer, before := peers[turn%len(peers)], len(g.Alive())
 			if err := g.join(ctx, []string{peer}); err == nil && len(g.Alive()) > before {
 				g.log.Info("found a missing member", "address", peer)
 			}
 		}
-		if !g.rest(ctx, pause) {
+		if !g.sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-// rest waits, but ends early when this node is alone. It returns false if the node stops.
-func (g *Gossip) rest(ctx context.Context, pause time.Duration) bool {
+// sleep waits for pause, but returns early if this node becomes alone. It returns false if the node
+// stops.
+func (g *Gossip) sleep(ctx context.Context, pause time.Duration) bool {
 	changed, cancel := g.Subscribe()
 	defer cancel()
 	was := g.alone()
@@ -98,14 +101,15 @@ func (g *Gossip) rest(ctx context.Context, pause time.Duration) bool {
 
 func (g *Gossip) alone() bool { return len(g.Alive()) <= 1 }
 
-// unmet lists the configured peers at whose address no member is. Names are among them always: they may lead to others by now.
-func (g *Gossip) unmet() []string {
-	here := g.here()
+// missingPeers lists the configured peers at whose address there is no member. Host names are
+// always included, because they may resolve to other nodes by now.
+func (g *Gossip) missingPeers() []string {
+	here := g.liveAddrs()
 	return slices.DeleteFunc(slices.Clone(g.cfg.Join), func(peer string) bool { return here[peer] })
 }
 
-// here are the gossip addresses of the members that are not gone.
-func (g *Gossip) here() map[string]bool {
+// liveAddrs returns the gossip addresses of the members that are not gone.
+func (g *Gossip) liveAddrs() map[string]bool {
 	out := map[string]bool{}
 	for _, m := range g.Members() {
 		if m.State != Gone {
@@ -115,30 +119,32 @@ func (g *Gossip) here() map[string]bool {
 	return out
 }
 
-// lost lists the gossip addresses of members that are gone, and those of an earlier start at which no member was seen yet.
+// lost lists the gossip addresses of members that are gone, and those from an earlier start at
+// which no member has been seen yet.
 func (g *Gossip) lost() []string {
 	var out []string
-	here := map[string]bool{}
+	seen := map[string]bool{}
 	for _, m := range g.Members() {
-		here[m.GossipAddr] = true
+		seen[m.GossipAddr] = true
 		if m.State == Gone {
 			out = append(out, m.GossipAddr)
 		}
 	}
 	for _, addr := range g.cfg.Known {
-		if !here[addr] {
+		if !seen[addr] {
 			out = append(out, addr)
 		}
 	}
 	return out
 }
 
-// join calls on the peers that are no members until one answers. It also succeeds if there are none.
+// join contacts the peers that are not members until one answers. It also succeeds if there are
+// none.
 func (g *Gossip) join(ctx context.Context, peers []string) error {
 	if len(peers) == 0 {
 		return nil
 	}
-	here := g.here()
+	live := g.liveAddrs()
 	var errs []error
 	others := 0
 	for _, peer := range peers {
@@ -146,13 +152,13 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 		if err != nil {
 			errs = append(errs, err)
 		}
-		g.noteJoin(peer, addrs)
+		g.recordVacancy(peer, addrs)
 		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		for _, addr := range addrs {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			if here[addr] {
+			if live[addr] {
 				continue
 			}
 			others++
@@ -168,7 +174,7 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 		return nil // the other addresses are tried one at a time
 	}
 	if len(errs) == 0 && others == 0 {
-		return errOwn
+		return errOnlySelf
 	}
 	if len(errs) == 0 {
 		return errors.New("no other node was found at the addresses to join")
@@ -176,8 +182,8 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 	return errors.Join(errs...)
 }
 
-// noteJoin remembers since when an address of Join has led to no member, not even to one that is gone.
-func (g *Gossip) noteJoin(peer string, addrs []string) {
+// recordVacancy records since when a Join address has matched no member, not even one that is gone.
+func (g *Gossip) recordVacancy(peer string, addrs []string) {
 	if !slices.Contains(g.cfg.Join, peer) {
 		return
 	}
@@ -187,20 +193,20 @@ func (g *Gossip) noteJoin(peer string, addrs []string) {
 	})
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if known { // Debian gives a machine's own name an address on loopback
+	if known { // Debian maps a machine's own name to a loopback address
 		delete(g.vacant, peer)
 	} else if g.vacant[peer].IsZero() {
 		g.vacant[peer] = time.Now()
 	}
 }
 
-// Unanswered lists the addresses of Join at which no node has been for a minute.
+// Unanswered lists the Join addresses at which there has been no node for a minute.
 func (g *Gossip) Unanswered() (peers []string) {
-	unmet := g.unmet()
+	missing := g.missingPeers()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, peer := range unmet {
-		if since := g.vacant[peer]; !since.IsZero() && time.Since(since) > early {
+	for _, peer := range missing {
+		if since := g.vacant[peer]; !since.IsZero() && time.Since(since) > startupPeriod {
 			peers = append(peers, peer)
 		}
 	}
@@ -210,10 +216,10 @@ func (g *Gossip) Unanswered() (peers []string) {
 var (
 	errOtherSecret = errors.New("its secret is not the one of this node")
 	errOtherPort   = errors.New("what listens there does not speak with nodes that join: give --join the --gossip-port of a node, which is 7946 if it was not set")
-	errOwn         = errors.New("--join names only this node itself: give it the address and the --gossip-port of another one")
+	errOnlySelf    = errors.New("--join names only this node itself: give it the address and the --gossip-port of another one")
 )
 
-// joinError says why a node could not be joined. memberlist gives the reason as text only.
+// joinError explains why a node could not be joined. memberlist provides the reason only as text.
 func joinError(peer string, err error) error {
 	switch text := err.Error(); {
 	case strings.Contains(text, "no installed keys could decrypt the message"):
@@ -221,7 +227,7 @@ func joinError(peer string, err error) error {
 	case strings.Contains(text, "remote state is not encrypted"), strings.Contains(text, "connection reset by peer"), strings.HasSuffix(text, "EOF"):
 		err = errOtherPort
 	}
-	// It comes as a list of one, on several lines.
+	// Unwrap the single-element error list, which prints on several lines.
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok && len(list.WrappedErrors()) == 1 {
 		err = list.WrappedErrors()[0]
 	}
@@ -247,7 +253,7 @@ func (g *Gossip) resolve(ctx context.Context, peer string) ([]string, error) {
 	return out, nil
 }
 
-// sync exchanges the whole state with one member, another one each time.
+// sync exchanges the full state with one randomly chosen member.
 func (g *Gossip) sync(ctx context.Context) {
 	var peers []string
 	for _, m := range g.Members() {

@@ -10,23 +10,23 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Any program that reaches the gossip port can make memberlist complain. So only the first complaints of a minute are logged, and the others are
-// counted.
+// Any program that reaches the gossip port can make memberlist log warnings, so they are rate
+// limited: the first ones in each minute are logged and the rest are counted.
 const (
-	complaints     = 10
-	complaintsEach = time.Minute
+	maxWarnings   = 10
+	warningWindow = time.Minute
 )
 
 // memberLog logs the messages of memberlist.
 type memberLog struct {
 	log   hclog.Logger
-	lines io.Writer // to log, at the level that each line names
+	lines io.Writer // writes to log at the level named in each line
 
 	mu    sync.Mutex // guards the rest
 	since time.Time
 	count int
 
-	foreign atomic.Int64 // messages that were encrypted with the secret of another mesh, or with none
+	foreign atomic.Int64 // messages encrypted with another mesh's secret, or not at all
 }
 
 func newMemberLog(log hclog.Logger) *memberLog {
@@ -45,26 +45,27 @@ func (l *memberLog) Write(line []byte) (int, error) {
 		l.since = time.Now()
 	}
 	l.count++
-	leaveOut := l.count > complaints
+	suppress := l.count > maxWarnings
 	l.mu.Unlock()
-	if leaveOut {
+	if suppress {
 		return len(line), nil
 	}
 	return l.lines.Write(line)
 }
 
-// tally begins a new minute when one is over, and says how much was left out in it.
+// tally starts a new window when the current one has ended, and logs how many messages were
+// suppressed in it.
 func (l *memberLog) tally(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.count == 0 || now.Sub(l.since) < complaintsEach {
+	if l.count == 0 || now.Sub(l.since) < warningWindow {
 		return
 	}
-	if more := l.count - complaints; more > 0 {
+	if more := l.count - maxWarnings; more > 0 {
 		l.log.Warn("more messages like the last ones were left out", "count", more, "since", l.since.Format(time.TimeOnly))
 	}
 	l.count = 0
 }
 
-// Foreign tells whether nodes with another secret have called this one.
+// Foreign reports whether nodes with a different secret have contacted this one.
 func (g *Gossip) Foreign() bool { return g.memberLog.foreign.Load() > 0 }

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// MaxManifest is the largest manifest, compressed, that a node may carry.
+	// MaxManifest is the maximum compressed size of a node's manifest.
 	MaxManifest = 1 << 20
-	// maxPlain bounds the size of a manifest after decompression.
-	maxPlain = 16 << 20
-	// inlineManifest is the largest one that rides on every push/pull; larger
-	// ones move by fetch alone, so that a state sync stays cheap.
+	// maxUncompressed is the maximum size of a manifest after decompression.
+	maxUncompressed = 16 << 20
+	// inlineManifest is the largest manifest that is included in every push/pull. Larger ones are
+	// only fetched, so that a state sync stays cheap.
 	inlineManifest = 64 << 10
 
 	stateMagic   = 'M'
@@ -26,7 +26,7 @@ const (
 
 var errState = errors.New("the gossip state of the other node is malformed or of another version")
 
-// Hash is the name by which a manifest's content is announced and fetched.
+// Hash returns the name by which a manifest's content is announced and fetched.
 func Hash(content []byte) string {
 	sum := sha256.Sum256(content)
 	return hex.EncodeToString(sum[:])[:hashLen]
@@ -50,7 +50,7 @@ func encodeState(m manifest) []byte {
 	return append(b, m.Gzip...)
 }
 
-// decodeState trusts nothing; bytes after the manifest belong to later versions.
+// decodeState decodes untrusted input. Bytes after the manifest are reserved for later versions.
 func decodeState(b []byte) (manifest, error) {
 	if len(b) < 3 || b[0] != stateMagic || b[1] != stateVersion {
 		return manifest{}, errState
@@ -80,7 +80,7 @@ func compress(content []byte) ([]byte, error) {
 	if err := w.Close(); err != nil {
 		return nil, fmt.Errorf("cannot compress the manifest: %w", err)
 	}
-	if len(content) > maxPlain || buf.Len() > MaxManifest {
+	if len(content) > maxUncompressed || buf.Len() > MaxManifest {
 		return nil, fmt.Errorf("the manifest has %d bytes compressed, at most %d are carried: declare fewer targets on this node", buf.Len(), MaxManifest)
 	}
 	return buf.Bytes(), nil
@@ -92,7 +92,7 @@ func uncompress(b []byte, hash string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot unfold manifest %s: %w", hash, err)
 	}
-	content, err := io.ReadAll(io.LimitReader(r, maxPlain+1))
+	content, err := io.ReadAll(io.LimitReader(r, maxUncompressed+1))
 	if err != nil {
 		return nil, fmt.Errorf("cannot unfold manifest %s: %w", hash, err)
 	}
@@ -103,8 +103,8 @@ func uncompress(b []byte, hash string) ([]byte, error) {
 }
 
 func verify(content []byte, hash string) error {
-	if len(content) > maxPlain {
-		return fmt.Errorf("manifest %s unfolds to more than %d bytes", hash, maxPlain)
+	if len(content) > maxUncompressed {
+		return fmt.Errorf("manifest %s unfolds to more than %d bytes", hash, maxUncompressed)
 	}
 	if got := Hash(content); got != hash {
 		return fmt.Errorf("manifest %s arrived with the content of %s", hash, got)

@@ -12,17 +12,18 @@ import (
 // keepGone is how long a member that died or left stays in the list.
 const keepGone = 24 * time.Hour
 
-// suspectFor is how long a suspicion holds without a new reason. The failure
-// detector decides well before; what is left after it is a lost answer.
+// suspectFor is how long a suspicion lasts without new evidence. The failure detector decides well
+// before that, so a suspicion that remains is due to a lost answer.
 const suspectFor = 5 * time.Second
 
-// doubtFor is how long one unanswered probe counts. maxDoubts bounds the memory that other nodes can use here.
+// missedProbeTTL is how long one unanswered probe counts. maxMissedProbes limits the memory that
+// other nodes can consume here.
 const (
-	doubtFor  = 2 * time.Second
-	maxDoubts = 8
+	missedProbeTTL  = 2 * time.Second
+	maxMissedProbes = 8
 )
 
-// State is what gossip believes of a member. It is a hint, never a proof.
+// State is a member's status according to gossip. It is a hint, never a proof.
 type State int
 
 // A member that does not answer is Suspect until it answers or is Gone.
@@ -32,7 +33,7 @@ const (
 	Gone
 )
 
-// String names the state as it is shown to people.
+// String returns the state's display name.
 func (s State) String() string {
 	switch s {
 	case Alive:
@@ -45,29 +46,29 @@ func (s State) String() string {
 	return "state " + strconv.Itoa(int(s))
 }
 
-// Member is one node as it is seen from this one.
+// Member is this node's view of a node.
 type Member struct {
 	ID, Name, Boot, Version        string
 	Addr                           string // advertised host, name or address, without a port
-	GossipAddr, PeerAddr, HTTPAddr string // host:port; names are to be resolved at each dial
+	GossipAddr, PeerAddr, HTTPAddr string // host:port; names must be resolved at each dial
 	ClusterID                      string
 	HasState                       bool
 	BootstrapExpect                int
 	ManifestHash                   string
 	Schema                         int // the highest schema number that its program supports
 	State                          State
-	Since                          time.Time // of State, as seen here
+	Since                          time.Time // when this node observed the change to State
 	Self                           bool
 }
 
-// row is a member and its manifest, which is valid only while the hash that
-// the member announces is the content's.
+// row is a member and its manifest, which is valid only while the content matches the hash that the
+// member announces.
 type row struct {
 	Member
-	doubts      map[string]time.Time // by the node that got no answer, since this node got one
-	suspectedAt time.Time
-	contentHash string
-	content     []byte
+	missedProbes map[string]time.Time // by probing node, since this node last got an answer
+	suspectedAt  time.Time
+	contentHash  string
+	content      []byte
 }
 
 func memberOf(n *memberlist.Node, self string) (Member, error) {
@@ -114,7 +115,7 @@ func (g *Gossip) upsert(n *memberlist.Node) {
 		}
 	}
 	g.rows[m.ID] = r
-	for id, other := range g.rows { // a node that lost its identity comes back at its address under a new one
+	for id, other := range g.rows { // a node that lost its identity returns at its address with a new one
 		if other.State == Gone && id != m.ID && other.GossipAddr == m.GossipAddr {
 			delete(g.rows, id)
 		}
@@ -123,7 +124,7 @@ func (g *Gossip) upsert(n *memberlist.Node) {
 	kick(g.fetchC)
 }
 
-func (g *Gossip) gone(id string) {
+func (g *Gossip) markGone(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if r := g.rows[id]; r != nil && !r.Self && r.State != Gone {
@@ -131,9 +132,10 @@ func (g *Gossip) gone(id string) {
 	}
 }
 
-// doubt records that a node got no answer from a member. One lost packet makes
-// no suspect: two nodes must say so, or one twice, within a short time.
-func (g *Gossip) doubt(id, by string) {
+// recordMissedProbe records that a node got no answer from a member. A single lost packet does not
+// make the member suspect: that takes reports from two nodes, or two from one node, within a short
+// time.
+func (g *Gossip) recordMissedProbe(id, by string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r := g.rows[id]
@@ -141,17 +143,17 @@ func (g *Gossip) doubt(id, by string) {
 		return
 	}
 	now := time.Now()
-	for node, at := range r.doubts {
-		if now.Sub(at) > doubtFor {
-			delete(r.doubts, node)
+	for node, at := range r.missedProbes {
+		if now.Sub(at) > missedProbeTTL {
+			delete(r.missedProbes, node)
 		}
 	}
-	enough := len(r.doubts) > 0
-	if r.doubts == nil {
-		r.doubts = map[string]time.Time{}
+	enough := len(r.missedProbes) > 0
+	if r.missedProbes == nil {
+		r.missedProbes = map[string]time.Time{}
 	}
-	if len(r.doubts) < maxDoubts {
-		r.doubts[by] = now
+	if len(r.missedProbes) < maxMissedProbes {
+		r.missedProbes[by] = now
 	}
 	if !enough {
 		return
@@ -169,14 +171,14 @@ func (g *Gossip) answered(id string) {
 	if r == nil {
 		return
 	}
-	clear(r.doubts)
+	clear(r.missedProbes)
 	if r.State == Suspect {
 		g.setStateLocked(r, Alive)
 	}
 }
 
-// tidy drops members that have been gone for long, and suspicions that were not renewed.
-func (g *Gossip) tidy() {
+// prune drops members that have been gone for a long time, and suspicions that were not renewed.
+func (g *Gossip) prune() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
@@ -210,8 +212,8 @@ func kick(c chan struct{}) {
 	}
 }
 
-// Members lists all known members by id, this node among them. Those that are
-// gone stay for a day, or until a node takes their place.
+// Members lists all known members, including this node, sorted by ID. Members that are gone stay
+// for a day, or until another node takes their address.
 func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -234,8 +236,8 @@ func (g *Gossip) Lookup(id string) (Member, bool) {
 	return r.Member, true
 }
 
-// Alive lists the ids of members that are not gone, sorted, this node among
-// them. A suspect counts: suspicion is a hint that an answer may refute.
+// Alive returns the sorted IDs of the members that are not gone, including this node. Suspects are
+// included, because suspicion is only a hint that an answer may refute.
 func (g *Gossip) Alive() []string {
 	var out []string
 	for _, m := range g.Members() {
@@ -246,7 +248,8 @@ func (g *Gossip) Alive() []string {
 	return out
 }
 
-// Subscribe signals that members or manifests changed since the last receive.
+// Subscribe returns a channel that signals when members or manifests have changed since the last
+// receive, and a function that cancels the subscription.
 func (g *Gossip) Subscribe() (<-chan struct{}, func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -102,7 +102,8 @@ func TestLeaveIsSeenAtOnce(t *testing.T) {
 	})
 }
 
-// TestRestartOnAnotherAddress: the same id comes back elsewhere while its past is still believed alive.
+// TestRestartOnAnotherAddress: the same id comes back elsewhere while its past is still believed
+// alive.
 func TestRestartOnAnotherAddress(t *testing.T) {
 	t.Parallel()
 	for trial := range trials(10) {
@@ -287,11 +288,11 @@ func TestGoneMembersAreKeptForADay(t *testing.T) {
 		}
 		g.rows["b"] = &row{Member: Member{ID: "b", State: Gone, Since: time.Now()}}
 		time.Sleep(keepGone - time.Minute)
-		if g.tidy(); len(g.Members()) != 1 {
+		if g.prune(); len(g.Members()) != 1 {
 			t.Error("a gone member was forgotten too early")
 		}
 		time.Sleep(2 * time.Minute)
-		if g.tidy(); len(g.Members()) != 0 {
+		if g.prune(); len(g.Members()) != 0 {
 			t.Error("a gone member was not forgotten")
 		}
 	})
@@ -305,8 +306,9 @@ func trials(all int) int {
 	return max(1, all/6)
 }
 
-// TestSeveralStartAgain: the node that all are told to join and another one start again at once, elsewhere. They find the one
-// that went on, which they were never told to join, by what they remember.
+// TestSeveralStartAgain: the node that all are told to join and another one start again at once,
+// elsewhere. They find the one that went on, which they were never told to join, by what they
+// remember.
 func TestSeveralStartAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -328,8 +330,9 @@ func TestSeveralStartAgain(t *testing.T) {
 	})
 }
 
-// TestLaterJoinAddressesAreTried: a node has found the mesh by the first of its peers. Another peer comes up late, knows no
-// address of the mesh, and is found by its own; so is one that a name leads to only later.
+// TestLaterJoinAddressesAreTried: a node has found the mesh by the first of its peers. Another peer
+// comes up late, knows no address of the mesh, and is found by its own; so is one that a name leads
+// to only later.
 func TestLaterJoinAddressesAreTried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -347,8 +350,8 @@ func TestLaterJoinAddressesAreTried(t *testing.T) {
 	})
 }
 
-// TestNamesLeadToSeveralPeers: a name has an address for each node, as for the pods of a service. The node finds one that is added later by it, and
-// sends no requests when all are members.
+// TestNamesLeadToSeveralPeers: a name has an address for each node, as for the pods of a service.
+// The node finds one that is added later by it, and sends no requests when all are members.
 func TestNamesLeadToSeveralPeers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

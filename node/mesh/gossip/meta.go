@@ -11,9 +11,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// The longest values a node may advertise. Together, with the JSON around
-// them, they stay within memberlist.MetaMaxSize (512 bytes); a golden test
-// holds the sum.
+// Maximum lengths of the values that a node may advertise. Together with the surrounding JSON, they
+// fit in memberlist.MetaMaxSize (512 bytes); a golden test checks the sum.
 const (
 	maxID      = 64
 	maxName    = 64
@@ -24,7 +23,8 @@ const (
 	hashLen    = 16
 )
 
-// meta is the metadata of a node. Unknown fields of a later version are ignored, missing ones are zero.
+// meta is a node's metadata. Unknown fields from a later version are ignored, and missing ones are
+// zero.
 type meta struct {
 	Name      string `json:"n,omitempty"`
 	Boot      string `json:"b,omitempty"`
@@ -82,7 +82,7 @@ func checkText(what, value string, limit int) error {
 	return nil
 }
 
-// decodeMeta reads what another node, maybe of another version, says about itself.
+// decodeMeta decodes the metadata of another node, which may run another version.
 func decodeMeta(b []byte) (meta, error) {
 	var m meta
 	if len(b) > memberlist.MetaMaxSize {

@@ -22,7 +22,8 @@ func key(b byte) func(*Config) {
 	return func(c *Config) { c.SecretKeys = [][]byte{bytes.Repeat([]byte{b}, 32)} }
 }
 
-// TestAnotherSecret: a node whose secret is another one joins no mesh, and OnRefused gives the reason.
+// TestAnotherSecret: a node whose secret is another one joins no mesh, and OnRefused gives the
+// reason.
 func TestAnotherSecret(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -63,7 +64,7 @@ func TestWrongAddressesToJoin(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
 		g := m.start("a", key(1))
-		if err := g.join(t.Context(), []string{"10.0.0.1:7946"}); !errors.Is(err, errOwn) {
+		if err := g.join(t.Context(), []string{"10.0.0.1:7946"}); !errors.Is(err, errOnlySelf) {
 			t.Errorf("alone with its own address: %v", err)
 		}
 	})
@@ -80,7 +81,8 @@ func TestWrongAddressesToJoin(t *testing.T) {
 	}
 }
 
-// TestReplacedKeys changes the keys of the members one after the other. They never lose each other, and a node with the old key cannot join.
+// TestReplacedKeys changes the keys of the members one after the other. They never lose each other,
+// and a node with the old key cannot join.
 func TestReplacedKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -138,7 +140,8 @@ func TestForgedMessage(t *testing.T) {
 	})
 }
 
-// TestComplaintsAreCounted: any program can send rubbish, which must not fill the disk with log lines.
+// TestComplaintsAreCounted: any program can send rubbish, which must not fill the disk with log
+// lines.
 func TestComplaintsAreCounted(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -147,17 +150,18 @@ func TestComplaintsAreCounted(t *testing.T) {
 		fmt.Fprintln(l, "[ERR] memberlist: rubbish")
 	}
 	l.tally(time.Now())
-	if got := strings.Count(out.String(), "rubbish"); got != complaints {
+	if got := strings.Count(out.String(), "rubbish"); got != maxWarnings {
 		t.Errorf("%d lines", got)
 	}
-	l.tally(time.Now().Add(2 * complaintsEach))
+	l.tally(time.Now().Add(2 * warningWindow))
 	fmt.Fprintln(l, "[WARN] memberlist: more")
 	if got := out.String(); !strings.Contains(got, "count=990") || !strings.Contains(got, "[WARN]  memberlist: more") {
 		t.Error(got)
 	}
 }
 
-// TestStreamsAreBounded: what strangers send is given up before it fills the memory, and counts no longer when they are gone.
+// TestStreamsAreBounded: what strangers send is given up before it fills the memory, and counts no
+// longer when they are gone.
 func TestStreamsAreBounded(t *testing.T) {
 	t.Parallel()
 	var held atomic.Int64
@@ -170,7 +174,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	if n, err := c.Read(buf); n != 8 || err != nil {
 		t.Errorf("%d, %v", n, err)
 	}
-	if _, err := c.Read(buf); !errors.Is(err, errManyBytes) {
+	if _, err := c.Read(buf); !errors.Is(err, errReceiveLimit) {
 		t.Errorf("%v", err)
 	}
 	c.Close()

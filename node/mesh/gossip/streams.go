@@ -9,38 +9,38 @@ import (
 	"time"
 )
 
-// sayWithin is how long a new stream may send nothing.
-const sayWithin = 5 * time.Second
+// firstByteTimeout is how long a new stream may take to send its first byte.
+const firstByteTimeout = 5 * time.Second
 
-// maxUnread bounds the bytes of all incoming streams together. memberlist keeps a message of up to 20 MB in memory before it can
-// tell whether the sender knows the key.
+// maxUnread limits the total bytes of all incoming streams. memberlist buffers a message of up to
+// 20 MB before it can verify that the sender has the key.
 const maxUnread = 32 << 20
 
-var errManyBytes = errors.New("too much is being received at once")
+var errReceiveLimit = errors.New("too much is being received at once")
 
-// tlsMark is the first byte of a TLS handshake. No stream of memberlist begins with it.
+// tlsMark is the first byte of a TLS handshake. No memberlist stream starts with it.
 const tlsMark = 0x16
 
-// incoming separates the streams of memberlist from those of machines that want to join, and counts their bytes. It ends after the listener, which waits
-// until its streams are accepted.
+// incoming separates memberlist's streams from those of machines that request to join, and counts
+// their bytes. It exits after the listener, which blocks until its streams are accepted.
 func (t *transport) incoming() {
 	var held atomic.Int64
-	var sorting sync.WaitGroup
-	defer sorting.Wait()
+	var dispatching sync.WaitGroup
+	defer dispatching.Wait()
 	for {
 		select {
 		case conn := <-t.NetTransport.StreamCh():
-			sorting.Go(func() { t.sort(&countedConn{Conn: conn, held: &held}) })
+			dispatching.Go(func() { t.dispatch(&countedConn{Conn: conn, held: &held}) })
 		case <-t.down:
 			return
 		}
 	}
 }
 
-// sort hands a stream over after its first byte has arrived.
-func (t *transport) sort(conn *countedConn) {
+// dispatch routes a stream once its first byte has arrived.
+func (t *transport) dispatch(conn *countedConn) {
 	defer context.AfterFunc(t.ctx, func() { conn.Close() })()
-	conn.SetReadDeadline(time.Now().Add(sayWithin))
+	conn.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	var first [1]byte
 	if _, err := conn.Read(first[:]); err != nil {
 		conn.Close()
@@ -74,7 +74,7 @@ type countedConn struct {
 	held *atomic.Int64 // by all streams
 	read atomic.Int64  // by this one
 	once sync.Once
-	// first is read once more; owned by the one reader.
+	// first is replayed by the next Read. It is owned by the single reader.
 	first []byte
 }
 
@@ -87,7 +87,7 @@ func (c *countedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.read.Add(int64(n))
 	if c.held.Add(int64(n)) > maxUnread {
-		return 0, errManyBytes
+		return 0, errReceiveLimit
 	}
 	return n, err
 }

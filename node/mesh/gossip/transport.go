@@ -12,11 +12,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// transport is memberlist's own, with dials that end when gossip stops.
+// transport wraps memberlist's transport with dials that are canceled when gossip stops.
 type transport struct {
 	*memberlist.NetTransport
-	ctx     context.Context // of the run; a dial has no other way to learn of Stop
-	streams chan net.Conn   // incoming ones
+	ctx     context.Context // canceled by Stop, which a dial cannot detect otherwise
+	streams chan net.Conn   // incoming streams
 	joining func(net.Conn)  // see Config.OnJoining
 	down    chan struct{}   // closed by Shutdown
 	once    sync.Once       // closes down
@@ -35,14 +35,15 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, d time.Duration) (n
 	return t.DialTimeout(a.Addr, d)
 }
 
-// memberlistConfig: start bounds name resolution, run the life of connections.
+// memberlistConfig builds memberlist's configuration. start bounds name resolution, and run bounds
+// the lifetime of connections.
 func (g *Gossip) memberlistConfig(start, run context.Context) (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.Label = g.cfg.NodeID, g.cfg.Label
 	c.BindAddr, c.BindPort = g.cfg.BindAddr, g.cfg.BindPort
 	c.ProbeInterval, c.ProbeTimeout = 200*time.Millisecond, 100*time.Millisecond
 	c.SuspicionMult = 3
-	c.GossipInterval = 100 * time.Millisecond // at 200, like the probes, some news reach a node only with the next push and pull
+	c.GossipInterval = 100 * time.Millisecond // at 200, like the probes, some updates reach a node only with the next push/pull
 	c.EnableCompression = false               // packets are small, and each one would take 50 kB of memory
 	c.PushPullInterval = 10 * time.Second
 	c.TCPTimeout = 5 * time.Second
@@ -88,8 +89,8 @@ func (g *Gossip) setAdvertise(ctx context.Context, c *memberlist.Config) error {
 	return nil
 }
 
-// listen takes one port number for UDP and TCP; with port 0 the one that the
-// kernel picks for TCP may be taken for UDP, so it tries again.
+// listen binds the same port number for UDP and TCP. With port 0, the port that the kernel picks
+// for TCP may be in use for UDP, so it retries.
 func listen(c *memberlist.Config) (*memberlist.NetTransport, error) {
 	addr := net.JoinHostPort(c.BindAddr, strconv.Itoa(c.BindPort))
 	if net.ParseIP(c.BindAddr) == nil {

@@ -89,7 +89,7 @@ func TestManifestLimits(t *testing.T) {
 	if err := g.SetManifest(noise); err == nil {
 		t.Error("a manifest above the cap was taken")
 	}
-	if err := g.SetManifest(make([]byte, maxPlain+1)); err == nil {
+	if err := g.SetManifest(make([]byte, maxUncompressed+1)); err == nil {
 		t.Error("a manifest that unfolds above the cap was taken")
 	}
 	if err := g.SetManifest(noise[:MaxManifest/2]); err != nil {
@@ -98,7 +98,7 @@ func TestManifestLimits(t *testing.T) {
 	if b, ok := g.Manifest(Hash(noise[:MaxManifest/2])); !ok || len(b) != MaxManifest/2 {
 		t.Error("the own manifest is not found by its hash")
 	}
-	bomb, err := compress(make([]byte, maxPlain))
+	bomb, err := compress(make([]byte, maxUncompressed))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func FuzzForeignBytes(f *testing.F) {
 		}
 		d := delegate{g}
 		d.MergeRemoteState(b, false)
-		g.takeHint(b, map[string]uint64{})
+		g.handleHint(b, map[string]uint64{})
 		g.upsert(&memberlist.Node{Name: "x", Meta: b})
 	})
 }

@@ -17,8 +17,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// ForClients makes a listener on which clients speak HTTPS. Only the proxies at the given addresses speak plain HTTP. The files have the certificate of
-// the operator; without them, the node shows the certificate of the mesh.
+// ForClients returns a listener on which clients use HTTPS. Only the proxies at the given addresses
+// use plain HTTP. The files contain the operator's certificate; without them, the node presents the
+// mesh's certificate.
 func (r *Ring) ForClients(ln net.Listener, proxies []string, certFile, keyFile string, log hclog.Logger) (net.Listener, error) {
 	certs := &clientCertificates{mesh: r.identities, certFile: certFile, keyFile: keyFile, log: log}
 	if certFile != "" {
@@ -41,7 +42,7 @@ func (l *securedListener) Accept() (net.Conn, error) {
 	if err != nil || isProxy(l.proxies, conn.RemoteAddr().String()) {
 		return conn, err
 	}
-	return tls.Server(conn, l.config), nil // the server shakes hands, within the time that it has for a request's header
+	return tls.Server(conn, l.config), nil // the server does the handshake, within its request header timeout
 }
 
 func isProxy(proxies []string, remote string) bool {
@@ -52,15 +53,16 @@ func isProxy(proxies []string, remote string) bool {
 	})
 }
 
-// BehindProxy sets the address of a request to that of the client for which a proxy sends it. It ignores the header of other senders.
+// BehindProxy sets the remote address of a request from a proxy to that of the original client. It
+// ignores the header from other senders.
 func BehindProxy(proxies []string, next http.Handler) http.Handler {
 	if len(proxies) == 0 {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isProxy(proxies, r.RemoteAddr) {
-			said := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-			if ip, err := netip.ParseAddr(strings.TrimSpace(said[len(said)-1])); err == nil { // earlier ones are claims of the client
+			forwarded := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
+			if ip, err := netip.ParseAddr(strings.TrimSpace(forwarded[len(forwarded)-1])); err == nil { // earlier entries are supplied by the client
 				r.RemoteAddr = netip.AddrPortFrom(ip, 0).String()
 			}
 		}
@@ -68,8 +70,8 @@ func BehindProxy(proxies []string, next http.Handler) http.Handler {
 	})
 }
 
-// clientCertificates are the certificates that a node shows its clients: that of the operator, if there is one. Clients that know the mesh by its
-// fingerprint get the certificate of the mesh.
+// clientCertificates selects the certificate that a node presents to clients: the operator's, if
+// there is one. Clients that identify the mesh by its fingerprint get the mesh's certificate.
 type clientCertificates struct {
 	mesh              *identities
 	certFile, keyFile string
@@ -80,14 +82,14 @@ type clientCertificates struct {
 	stamp  string // of the files when they were read
 }
 
-// config takes TLS 1.2, too, because clients on older systems have nothing newer.
+// config also accepts TLS 1.2, because clients on older systems support nothing newer.
 func (c *clientCertificates) config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}
 }
 
 func (c *clientCertificates) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if c.certFile == "" || slices.Contains(hello.SupportedProtos, trust.ClientProtocol) {
-		return c.mesh.asked(hello)
+		return c.mesh.requestedCert(hello)
 	}
 	if err := c.reload(); err != nil {
 		c.log.Error("the changed certificate for clients cannot be used, and the old one stays in use", "file", c.certFile, "error", err)
@@ -97,7 +99,8 @@ func (c *clientCertificates) get(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	return c.loaded, nil
 }
 
-// reload reads the files if they have changed. Files that cannot be read are not read again before they change.
+// reload reads the files if they have changed. Files that cannot be read are not retried until they
+// change.
 func (c *clientCertificates) reload() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

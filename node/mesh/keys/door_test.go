@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// doorOf gives the door of a mesh at a port of loopback, and a join token for one machine.
+// doorOf returns the door of a mesh at a port of loopback, and a join token for one machine.
 func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token trust.Token) {
 	t.Helper()
 	ring, err := Open(t.TempDir(), "n1", []string{"127.0.0.1"}, transport.Only(secret))
@@ -44,7 +44,8 @@ func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token 
 	return d, ln.Addr().String(), token
 }
 
-// TestLostJoinAnswer cuts the connection before the answer arrives: the machine asks again, and counts once.
+// TestLostJoinAnswer cuts the connection before the answer arrives: the machine asks again, and
+// counts once.
 func TestLostJoinAnswer(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
@@ -55,11 +56,11 @@ func TestLostJoinAnswer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := askNode(t.Context(), addr, token, machine); err != nil || answer.Secret != transport.Only(secret).Text() {
+		if answer, err := sendJoinRequest(t.Context(), addr, token, machine); err != nil || answer.Secret != transport.Only(secret).Text() {
 			t.Fatalf("%+v, %v", answer, err)
 		}
 	}
-	if answer, err := askNode(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Refused == "" {
+	if answer, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Refused == "" {
 		t.Errorf("another machine: %+v, %v", answer, err)
 	}
 }
@@ -75,7 +76,7 @@ func TestJoiningNonsense(t *testing.T) {
 		}
 		_, _ = io.WriteString(conn, sent)
 		_ = conn.CloseWrite()
-		var answer joinAnswer
+		var answer joinResponse
 		if err := json.NewDecoder(conn).Decode(&answer); err == nil && (answer.Secret != "" || answer.Refused == "") {
 			t.Errorf("%.20q: %+v", sent, answer)
 		}
@@ -83,16 +84,17 @@ func TestJoiningNonsense(t *testing.T) {
 	}
 }
 
-// TestJoiningBesideSilentStrangers: connections that begin with TLS and then say nothing do not keep a machine from joining.
+// TestJoiningBesideSilentStrangers: connections that begin with TLS and then say nothing do not
+// keep a machine from joining.
 func TestJoiningBesideSilentStrangers(t *testing.T) {
 	t.Parallel()
 	d, addr, token := doorOf(t, transport.NewSecret())
 	asking := func() int {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return len(d.asking)
+		return len(d.waiting)
 	}
-	for range maxAsking + 1 {
+	for range maxPendingJoinConns + 1 {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
@@ -100,8 +102,8 @@ func TestJoiningBesideSilentStrangers(t *testing.T) {
 		defer conn.Close()
 		_, _ = conn.Write([]byte{0x16})
 	}
-	testkit.Eventually(t, askTime, "there are more strangers than places", func() bool { return asking() > maxJoining })
-	if answer, err := askNode(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Secret == "" {
+	testkit.Eventually(t, joinReadTimeout, "there are more strangers than places", func() bool { return asking() > maxConcurrentJoins })
+	if answer, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Secret == "" {
 		t.Errorf("%+v, %v", answer, err)
 	}
 }

@@ -17,13 +17,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// SecretFile is the file with the secret of the mesh, in the data directory of a node, and in the directory that the nodes of one user share.
+// SecretFile is the name of the file that holds the mesh secret, both in a node's data directory
+// and in the directory shared by the nodes of one user.
 const SecretFile = "mesh-secret"
 
-// SecretVariable is the environment variable that gives a node the secret of its mesh.
+// SecretVariable is the environment variable that provides the mesh secret to a node.
 const SecretVariable = "COFLUX_MESH_SECRET"
 
-func read(file string) (s transport.Secrets, err error) {
+func readSecrets(file string) (s transport.Secrets, err error) {
 	text, err := decode.File(file)
 	if err != nil {
 		return s, fmt.Errorf("the secret of the mesh cannot be read: %w", err)
@@ -34,17 +35,17 @@ func read(file string) (s transport.Secrets, err error) {
 	return s, err
 }
 
-// keep writes the secrets to a file that only its owner can read, unless they are there already.
-func keep(file string, s transport.Secrets) error {
-	if old, err := read(file); err == nil && old.Text() == s.Text() {
+// saveSecrets writes s to a file that only its owner can read, unless the file already contains s.
+func saveSecrets(file string, s transport.Secrets) error {
+	if old, err := readSecrets(file); err == nil && old.Text() == s.Text() {
 		return nil
 	}
-	tmp, err := write(filepath.Dir(file), s)
+	tmp, err := writeTempSecrets(filepath.Dir(file), s)
 	if err == nil {
 		err = os.Rename(tmp, file)
 	}
 	if err == nil {
-		err = logstore.SyncDir(filepath.Dir(file)) // a node that forgot a step of a replacement could be locked out
+		err = logstore.SyncDir(filepath.Dir(file)) // a node that lost a rotation step could be locked out
 	}
 	if err != nil {
 		return fmt.Errorf("the secret of the mesh cannot be kept: %w", err)
@@ -52,8 +53,8 @@ func keep(file string, s transport.Secrets) error {
 	return nil
 }
 
-// write writes the secrets to a new file, which has mode 0600.
-func write(dir string, s transport.Secrets) (string, error) {
+// writeTempSecrets writes s to a new file with mode 0600 in dir and returns its path.
+func writeTempSecrets(dir string, s transport.Secrets) (string, error) {
 	tmp, err := os.CreateTemp(dir, ".new-*")
 	if err != nil {
 		return "", err
@@ -65,12 +66,13 @@ func write(dir string, s transport.Secrets) (string, error) {
 	return tmp.Name(), err
 }
 
-// WriteKeys writes the secret of a mesh, its first token and the certificate of its authority into a directory, and returns the files.
-// The mesh is that of the node with a data directory, or a new one.
+// WriteKeys writes a mesh's secret, first token and CA certificate to the directory out, and
+// returns the paths of the files. It uses the mesh of the node in dataDir, or a new mesh if dataDir
+// is empty.
 func WriteKeys(out, dataDir string) (files []string, err error) {
 	secrets := transport.Only(transport.NewSecret())
 	if dataDir != "" {
-		if secrets, err = read(filepath.Join(dataDir, SecretFile)); err != nil {
+		if secrets, err = readSecrets(filepath.Join(dataDir, SecretFile)); err != nil {
 			return nil, err
 		}
 	}
@@ -104,9 +106,10 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 	return files, nil
 }
 
-// Adopt gives a stopped node the secret in a file, which all nodes of its mesh get. The former ones still open what was encrypted with them.
+// Adopt installs the secret in file on a stopped node. All nodes of the mesh must be given the same
+// secret. Former secrets are kept to decrypt what was encrypted with them.
 func Adopt(dataDir, file string) error {
-	given, err := read(file)
+	given, err := readSecrets(file)
 	if err != nil {
 		return err
 	}
@@ -119,9 +122,9 @@ func Adopt(dataDir, file string) error {
 	}
 	defer dir.Close()
 	kept := filepath.Join(dir.Path(), SecretFile)
-	former, err := read(kept)
+	former, err := readSecrets(kept)
 	if errors.Is(err, fs.ErrNotExist) {
-		return keep(kept, given)
+		return saveSecrets(kept, given)
 	}
 	if err != nil {
 		return err
@@ -131,11 +134,12 @@ func Adopt(dataDir, file string) error {
 			given.Past = append(given.Past, one)
 		}
 	}
-	return keep(kept, given)
+	return saveSecrets(kept, given)
 }
 
-// userSecretDirs are the directories in which the nodes of this user look for their common secret. The home directory is that of the system's list of
-// users, because HOME may be missing and differs under sudo. A user without one has a directory in /tmp.
+// userSecretDirs returns the directories in which the current user's nodes search for their shared
+// secret. The home directory comes from the system's user database, because HOME may be unset and
+// differs under sudo. A user without a home directory gets a directory in /tmp.
 func userSecretDirs() []string {
 	var dirs []string
 	if u, err := user.Current(); err == nil {
@@ -146,7 +150,7 @@ func userSecretDirs() []string {
 	return append(dirs, filepath.Join("/tmp", "coflux-"+strconv.Itoa(os.Geteuid())))
 }
 
-// userSecret returns the secret in the first directory that can be used. The first node makes it.
+// userSecret returns the secret in the first usable directory of dirs. The first node creates it.
 func userSecret(dirs []string) (s transport.Secret, err error) {
 	for _, dir := range dirs {
 		if err = os.MkdirAll(dir, 0o700); err != nil {
@@ -155,7 +159,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		file := filepath.Join(dir, SecretFile)
 		if _, err = os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
 			var tmp string
-			if tmp, err = write(dir, transport.Only(transport.NewSecret())); err != nil {
+			if tmp, err = writeTempSecrets(dir, transport.Only(transport.NewSecret())); err != nil {
 				continue
 			}
 			err = os.Link(tmp, file) // fails if another node was faster
@@ -164,27 +168,28 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 				continue
 			}
 		}
-		if err := ownedAlone(dir, file); err != nil {
+		if err := checkPrivate(dir, file); err != nil {
 			return s, err
 		}
-		found, err := read(file)
+		found, err := readSecrets(file)
 		return found.Now, err
 	}
 	return s, fmt.Errorf("there is no place for the secret that the nodes of one user share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretVariable, err)
 }
 
-// sharesUserSecret tells whether a secret is the one that userSecret gives.
+// sharesUserSecret reports whether s is the secret that userSecret returns.
 func sharesUserSecret(s transport.Secret, dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool {
-		found, err := read(filepath.Join(dir, SecretFile))
+		found, err := readSecrets(filepath.Join(dir, SecretFile))
 		return err == nil && found.Now == s
 	})
 }
 
-// ownedAlone refuses files and directories that another user could have made or could read.
-func ownedAlone(paths ...string) error {
+// checkPrivate returns an error if another user could have created, or could read, one of the files
+// or directories.
+func checkPrivate(paths ...string) error {
 	for _, path := range paths {
-		link, err := os.Lstat(path) // it may be a link of this user's
+		link, err := os.Lstat(path) // it may be a symlink owned by this user
 		if err != nil {
 			return fmt.Errorf("the secret of the mesh cannot be read: %w", err)
 		}

@@ -10,14 +10,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// identities are the certificates that a node shows to clients and to machines that join: one for each secret that the mesh has had, because
-// tokens name the authority of the time when they were made.
+// identities holds the certificates that a node presents to clients and to joining machines. There
+// is one for each secret that the mesh has had, because a token names the CA that was current when
+// it was created.
 type identities struct {
 	node  string
 	hosts []string
 
 	mu    sync.Mutex // guards known
-	known []identity // the present one first
+	known []identity // current identity first
 }
 
 type identity struct {
@@ -46,10 +47,10 @@ func (i *identities) all() []identity {
 	return i.known
 }
 
-// mesh is the present fingerprint of the mesh.
+// mesh returns the current fingerprint of the mesh.
 func (i *identities) mesh() trust.Fingerprint { return i.all()[0].Fingerprint() }
 
-// meshes are all fingerprints by which clients know the mesh, the present one first.
+// meshes returns all fingerprints by which clients identify the mesh, the current one first.
 func (i *identities) meshes() (all []trust.Fingerprint) {
 	for _, one := range i.all() {
 		all = append(all, one.Fingerprint())
@@ -57,22 +58,22 @@ func (i *identities) meshes() (all []trust.Fingerprint) {
 	return all
 }
 
-// of is the identity with a fingerprint, or else the present one.
-func (i *identities) of(f trust.Fingerprint) identity {
+// byFingerprint returns the identity with fingerprint f, or the current identity if there is none.
+func (i *identities) byFingerprint(f trust.Fingerprint) identity {
 	all := i.all()
 	return all[max(0, slices.IndexFunc(all, func(one identity) bool { return one.Fingerprint() == f }))]
 }
 
-// authority is the certificate of the authority with a fingerprint, or else the present one.
-func (i *identities) authority(f trust.Fingerprint) []byte { return i.of(f).PEM() }
+// authority returns the CA certificate with fingerprint f, or the current one if there is none.
+func (i *identities) authority(f trust.Fingerprint) []byte { return i.byFingerprint(f).PEM() }
 
-// present gives the certificate of the present secret, for machines that join.
-func (i *identities) present(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// currentCert returns the certificate of the current secret, for joining machines.
+func (i *identities) currentCert(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return i.all()[0].holder.Certificate(time.Now())
 }
 
-// asked gives the certificate that a client can check.
-func (i *identities) asked(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+// requestedCert returns the certificate that the client can verify.
+func (i *identities) requestedCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	f, _ := trust.Named(hello.SupportedProtos, i.meshes())
-	return i.of(f).holder.Certificate(time.Now())
+	return i.byFingerprint(f).holder.Certificate(time.Now())
 }

@@ -21,37 +21,39 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
-// A machine that is to join the mesh knows a join token, and the gossip address of a node. It connects there with TLS, recognises the mesh by the
-// fingerprint in the token, and sends a joinRequest. The answer has the secret of the mesh, once a majority has committed that this machine has used the
-// token.
+// A joining machine has a join token and the gossip address of a node. It connects to that address
+// over TLS, authenticates the mesh by the fingerprint in the token, and sends a joinRequest. The
+// response contains the mesh secret, and is sent once a majority has committed that this machine
+// has used the token.
 
-// JoinVariable is the environment variable with a join token.
+// JoinVariable is the environment variable that holds a join token.
 const JoinVariable = "COFLUX_JOIN_TOKEN"
 
 type joinRequest struct {
 	Token string `json:"token"`
-	// Machine is a secret of the machine, by which the mesh recognises it if it asks again.
+	// Machine is a secret of the machine, by which the mesh recognizes a retry.
 	Machine string `json:"machine"`
 }
 
-type joinAnswer struct {
+type joinResponse struct {
 	Secret string `json:"secret,omitempty"`
-	// Refused says why the machine may not join, and Later why it cannot join now.
+	// Refused is the reason why the machine may not join. Later is the reason why it cannot join
+	// yet.
 	Refused string `json:"refused,omitempty"`
 	Later   string `json:"later,omitempty"`
 }
 
 const (
-	askTime      = 5 * time.Second  // until the request has arrived
-	joinTime     = 20 * time.Second // for one conversation
-	joinPatience = time.Minute      // until a node can be reached
-	maxAsking    = 128              // connections without a request
-	maxJoining   = 32               // requests that are answered at once
+	joinReadTimeout     = 5 * time.Second  // for the request to arrive
+	joinExchangeTimeout = 20 * time.Second // for one request and its response
+	joinRetryTimeout    = time.Minute      // for reaching a node
+	maxPendingJoinConns = 128              // connections that have not sent a request
+	maxConcurrentJoins  = 32               // requests handled concurrently
 )
 
-// AskToJoin gets the secret of the mesh for a node that was given a join token, and writes it into the data directory. If the node has it already,
-// AskToJoin does nothing.
-func (c Settings) AskToJoin(ctx context.Context, log hclog.Logger) error {
+// RequestJoin fetches the mesh secret for a node that was given a join token, and writes it to the
+// data directory. It does nothing if the node already has the secret.
+func (c Settings) RequestJoin(ctx context.Context, log hclog.Logger) error {
 	if c.JoinToken == "" && c.JoinTokenFile == "" {
 		return nil
 	}
@@ -59,7 +61,7 @@ func (c Settings) AskToJoin(ctx context.Context, log hclog.Logger) error {
 	if err != nil {
 		return err
 	}
-	if secrets, err := read(filepath.Join(c.DataDir, SecretFile)); err == nil {
+	if secrets, err := readSecrets(filepath.Join(c.DataDir, SecretFile)); err == nil {
 		known := &identities{}
 		if err := known.use(secrets); err != nil || !slices.Contains(known.meshes(), token.Mesh) {
 			return errors.Join(err, fmt.Errorf("the join token is for another mesh than the one that the data directory %s belongs to: leave it out, or name another --data-dir", c.DataDir))
@@ -78,38 +80,39 @@ func (c Settings) AskToJoin(ctx context.Context, log hclog.Logger) error {
 	if err != nil {
 		return err
 	}
-	secrets, err := askToJoin(ctx, c.Join, token, machine, log)
+	secrets, err := joinAny(ctx, c.Join, token, machine, log)
 	if err != nil {
 		return err
 	}
-	if err := keep(filepath.Join(dir.Path(), SecretFile), secrets); err != nil {
+	if err := saveSecrets(filepath.Join(dir.Path(), SecretFile), secrets); err != nil {
 		return err
 	}
 	log.Info("this machine was taken into the mesh")
 	return os.Remove(filepath.Join(dir.Path(), machineFile))
 }
 
-// machineFile holds the secret of a machine that is joining. It is written before the machine asks, so that it is the same one after a crash.
+// machineFile holds the secret of a joining machine. It is written before the join request is sent,
+// so that the machine uses the same secret after a crash.
 const machineFile = ".joining"
 
 func machineSecret(dir string) (transport.Secret, error) {
 	file := filepath.Join(dir, machineFile)
-	if s, err := read(file); err == nil {
+	if s, err := readSecrets(file); err == nil {
 		return s.Now, nil
 	}
 	s := transport.NewSecret()
-	return s, keep(file, transport.Only(s))
+	return s, saveSecrets(file, transport.Only(s))
 }
 
-// askToJoin asks one node after the other until one answers.
-func askToJoin(ctx context.Context, nodes []string, token trust.Token, machine transport.Secret, log hclog.Logger) (transport.Secrets, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinPatience)
+// joinAny sends the join request to each node in turn until one responds.
+func joinAny(ctx context.Context, nodes []string, token trust.Token, machine transport.Secret, log hclog.Logger) (transport.Secrets, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinRetryTimeout)
 	defer cancel()
-	said := ""
+	lastLogged := ""
 	for {
 		var failures []error
 		for _, at := range nodes {
-			answer, err := askNode(ctx, at, token, machine)
+			answer, err := sendJoinRequest(ctx, at, token, machine)
 			switch {
 			case err == nil && answer.Secret != "":
 				return transport.ParseSecrets(answer.Secret)
@@ -123,18 +126,18 @@ func askToJoin(ctx context.Context, nodes []string, token trust.Token, machine t
 			failures = append(failures, fmt.Errorf("%s: %w", at, err))
 		}
 		why := errors.Join(failures...)
-		if text := why.Error(); text != said && ctx.Err() == nil {
-			said = text
+		if text := why.Error(); text != lastLogged && ctx.Err() == nil {
+			lastLogged = text
 			log.Warn("this machine cannot join the mesh yet; it asks again every second", "error", why)
 		}
 		if !clock.Pause(ctx, time.Second) {
-			return transport.Secrets{}, fmt.Errorf("no node answered this machine, which is to join the mesh: %s; check --join, and that the TCP port is open", said)
+			return transport.Secrets{}, fmt.Errorf("no node answered this machine, which is to join the mesh: %s; check --join, and that the TCP port is open", lastLogged)
 		}
 	}
 }
 
-func askNode(ctx context.Context, at string, token trust.Token, machine transport.Secret) (answer joinAnswer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTime)
+func sendJoinRequest(ctx context.Context, at string, token trust.Token, machine transport.Secret) (answer joinResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, joinExchangeTimeout)
 	defer cancel()
 	dialer := tls.Dialer{Config: trust.PinnedNode(token.Mesh)}
 	conn, err := dialer.DialContext(ctx, "tcp", at)
@@ -147,7 +150,7 @@ func askNode(ctx context.Context, at string, token trust.Token, machine transpor
 		return answer, err
 	}
 	var other *json.SyntaxError
-	err = json.NewDecoder(io.LimitReader(conn, maxSecrets)).Decode(&answer)
+	err = json.NewDecoder(io.LimitReader(conn, maxSecretsBytes)).Decode(&answer)
 	if errors.As(err, &other) || err != nil && strings.Contains(err.Error(), "tls: certificate required") {
 		err = errors.New("a node of the mesh listens there, but machines join at its gossip port, which is 7946 unless it has another --gossip-port")
 	}

@@ -20,26 +20,28 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// The secret of the mesh is replaced in three steps: all nodes learn the next secret, then use it, then refuse the last one. One node leads them, and
-// begins a step when all others have taken the one before. Nodes in neighbouring steps understand each other. If the node dies in between, the mesh
-// works on, and a person starts the replacement again.
+// The mesh secret is rotated in three steps: all nodes learn the next secret, then use it, then
+// refuse the previous one. One node coordinates, and starts a step once all other nodes have
+// applied the one before. Nodes that are one step apart can still communicate. If the coordinator
+// dies partway, the mesh keeps working, and an operator restarts the rotation.
 const (
-	// replaceTime bounds a replacement. Until then, a node that has learned a secret accepts no other one from another replacement.
-	replaceTime = 30 * time.Second
-	// stepTime is the pause after a step, in which requests under way can end.
-	stepTime = time.Second
-	// maxSecrets bounds the text of the secrets of a mesh, in bytes. It is enough for 900 replacements.
-	maxSecrets = 64 << 10
+	// rotationTimeout limits the duration of a rotation. Until it expires, a node that has learned
+	// a new secret accepts none from another rotation.
+	rotationTimeout = 30 * time.Second
+	// stepDelay is the pause after each step, which lets in-flight requests finish.
+	stepDelay = time.Second
+	// maxSecretsBytes limits the encoded size of a mesh's secrets. It is enough for 900 rotations.
+	maxSecretsBytes = 64 << 10
 )
 
-// secretsDoc asks a node to take a step; without secrets it only answers.
+// secretsDoc asks a node to apply a rotation step. If Secrets is empty, the node only responds.
 type secretsDoc struct {
 	Secrets string `json:"secrets,omitempty"`
 	// Uses is the SHA-256 of the secret that the node uses.
 	Uses string `json:"uses,omitempty"`
 }
 
-// Replacer gives the mesh another secret, and takes part when another node does.
+// Replacer rotates the mesh secret, and takes part in rotations coordinated by other nodes.
 type Replacer struct {
 	*Ring
 	Self     string
@@ -47,29 +49,29 @@ type Replacer struct {
 	Router   *peers.Router
 	Store    *state.Store
 	Others   func() []string // the ids of the other live nodes
-	Loopback bool            // the node is reached from its own machine alone
+	Loopback bool            // the node is reachable only from its own machine
 	Log      hclog.Logger
 }
 
-const pathSecrets = "/v1/secrets" // POST a step of a replacement
+const pathSecrets = "/v1/secrets" // POST a rotation step
 
-// Routes answers the node that replaces the secret.
+// Routes returns the routes called by the node that coordinates a rotation.
 func (rep *Replacer) Routes() peers.Routes {
-	return peers.Routes{"POST " + pathSecrets: peers.Answer(rep.answer)}
+	return peers.Routes{"POST " + pathSecrets: peers.Answer(rep.handleStep)}
 }
 
-// answer takes the step that the node which replaces the secret asks for.
-func (rep *Replacer) answer(_ context.Context, asked secretsDoc) (any, error) {
-	if asked.Secrets != "" {
-		s, err := transport.ParseSecrets(asked.Secrets)
+// handleStep applies the step requested by the coordinating node.
+func (rep *Replacer) handleStep(_ context.Context, req secretsDoc) (any, error) {
+	if req.Secrets != "" {
+		s, err := transport.ParseSecrets(req.Secrets)
 		if err == nil {
-			err = rep.Take(s)
+			err = rep.ApplyStep(s)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return secretsDoc{Uses: hashOf(rep.Now())}, nil
+	return secretsDoc{Uses: hashOf(rep.Current())}, nil
 }
 
 func hashOf(s transport.Secret) string {
@@ -77,8 +79,9 @@ func hashOf(s transport.Secret) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// tellStep asks a node to take a step, or with nil only for the hash of the secret that it uses.
-func (rep *Replacer) tellStep(ctx context.Context, id string, s *transport.Secrets) (uses string, err error) {
+// sendStep asks node id to apply the step s, and returns the hash of the secret that the node uses.
+// If s is nil, it only fetches the hash.
+func (rep *Replacer) sendStep(ctx context.Context, id string, s *transport.Secrets) (uses string, err error) {
 	var ask secretsDoc
 	if s != nil {
 		ask.Secrets = s.Text()
@@ -87,12 +90,13 @@ func (rep *Replacer) tellStep(ctx context.Context, id string, s *transport.Secre
 	return ask.Uses, err
 }
 
-// Replace gives the mesh another secret. It returns the first token of the mesh if there was one, which ends with the old secret.
+// Replace rotates the mesh secret. If the mesh had a first token, that token expires with the old
+// secret, and Replace returns the new one.
 func (rep *Replacer) Replace(ctx context.Context) (first string, err error) {
-	if rep.Loopback && sharesUserSecret(rep.Now(), userSecretDirs()) {
+	if rep.Loopback && sharesUserSecret(rep.Current(), userSecretDirs()) {
 		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use the secret of their user, which others cannot reach"}
 	}
-	ctx, cancel := context.WithTimeout(ctx, replaceTime)
+	ctx, cancel := context.WithTimeout(ctx, rotationTimeout)
 	defer cancel()
 	steps, err := rep.steps(ctx)
 	if err != nil {
@@ -104,27 +108,28 @@ func (rep *Replacer) Replace(ctx context.Context) (first string, err error) {
 				return "", err
 			}
 		}
-		if err := rep.Take(step); err != nil { // so this node can go on if only some of the others take the step
-			return "", unfinished(err)
+		if err := rep.ApplyStep(step); err != nil { // so that this node can resume if only some of the others apply the step
+			return "", incompleteRotationError(err)
 		}
-		if err := rep.everyNode(ctx, func(ctx context.Context, id string) error {
-			_, err := rep.tellStep(ctx, id, &step)
+		if err := rep.forEachNode(ctx, func(ctx context.Context, id string) error {
+			_, err := rep.sendStep(ctx, id, &step)
 			return err
 		}); err != nil {
 			return "", err
 		}
-		clock.Pause(ctx, stepTime)
+		clock.Pause(ctx, stepDelay)
 	}
 	rep.Log.Info("the mesh has a new secret")
 	return first, ctx.Err()
 }
 
-// steps gives the steps that are left. If an earlier replacement ended between two steps, they are the rest of that one.
+// steps returns the rotation steps to apply. If an earlier rotation was interrupted between two
+// steps, they are the remainder of that rotation.
 func (rep *Replacer) steps(ctx context.Context) ([]transport.Secrets, error) {
 	have := rep.Secrets()
 	var between atomic.Bool
-	if err := rep.everyNode(ctx, func(ctx context.Context, id string) error {
-		uses, err := rep.tellStep(ctx, id, nil)
+	if err := rep.forEachNode(ctx, func(ctx context.Context, id string) error {
+		uses, err := rep.sendStep(ctx, id, nil)
 		if uses != hashOf(have.Now) {
 			between.Store(true)
 		}
@@ -142,8 +147,9 @@ func (rep *Replacer) steps(ctx context.Context) ([]transport.Secrets, error) {
 	return []transport.Secrets{have.Using(), have.Using().Done()}, nil
 }
 
-// everyNode asks all other nodes of the mesh at once. None may be missing, because it would be locked out.
-func (rep *Replacer) everyNode(ctx context.Context, ask func(ctx context.Context, id string) error) error {
+// forEachNode calls ask concurrently for all other nodes of the mesh. It fails if any node is away,
+// because that node would be locked out.
+func (rep *Replacer) forEachNode(ctx context.Context, ask func(ctx context.Context, id string) error) error {
 	view, alive := rep.Store.View(), rep.Others()
 	var away []string
 	for m := range view.Members() {
@@ -162,17 +168,18 @@ func (rep *Replacer) everyNode(ctx context.Context, ask func(ctx context.Context
 			g.Go(func() error { return ask(ctx, id) })
 		}
 	}
-	return unfinished(g.Wait())
+	return incompleteRotationError(g.Wait())
 }
 
-func unfinished(err error) error {
+func incompleteRotationError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "a node did not take the new secret: " + err.Error(), Hint: "the mesh works on; ask again to finish it"}
 }
 
-// replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates that of the present secret.
+// replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates and
+// returns the first token of the current secret.
 func (rep *Replacer) replaceFirstToken(ctx context.Context) (string, error) {
 	do := func(r scheduler.Request) error {
 		reply, err := rep.Router.Decide(ctx, r)
@@ -194,7 +201,7 @@ func (rep *Replacer) replaceFirstToken(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	token, err := FirstToken(rep.Now())
+	token, err := FirstToken(rep.Current())
 	if err != nil || !had {
 		return "", err
 	}

@@ -13,25 +13,26 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 )
 
-// Ring holds the secrets of a node's mesh and what follows from them.
+// Ring holds the secrets of a node's mesh and everything derived from them.
 type Ring struct {
-	Vault       *vault.Vault // of the secrets that tasks get
+	Vault       *vault.Vault // encrypts the secrets passed to tasks
 	Credentials *transport.Credentials
-	// Changed makes the rest of the node use other secrets.
+	// Changed is called to switch the rest of the node to new secrets.
 	Changed func(transport.Secrets) error
 
-	identities *identities // for clients, and machines that want to join
+	identities *identities // for clients and joining machines
 	file       string
 	secrets    atomic.Pointer[transport.Secrets]
-	step       sync.Mutex // of Take, and guards learned
-	learned    time.Time  // when the next secret was
+	stepMu     sync.Mutex // serializes ApplyStep and guards learnedAt
+	learnedAt  time.Time  // when the next secret was learned
 }
 
-// Open makes the ring of a node, and keeps the secrets in its data directory. hosts are the names by which clients call the node.
+// Open creates a node's Ring and saves the secrets in its data directory. hosts are the names by
+// which clients reach the node.
 func Open(dataDir, node string, hosts []string, s transport.Secrets) (*Ring, error) {
-	r := &Ring{identities: &identities{node: node, hosts: hosts}, file: filepath.Join(dataDir, SecretFile), learned: time.Now()}
+	r := &Ring{identities: &identities{node: node, hosts: hosts}, file: filepath.Join(dataDir, SecretFile), learnedAt: time.Now()}
 	r.secrets.Store(&s)
-	err := keep(r.file, s)
+	err := saveSecrets(r.file, s)
 	if err == nil {
 		r.Vault, err = vault.New(s.Keys("secrets")...)
 	}
@@ -44,22 +45,22 @@ func Open(dataDir, node string, hosts []string, s transport.Secrets) (*Ring, err
 	return r, err
 }
 
-// Secrets gives the secrets in use.
+// Secrets returns the secrets in use.
 func (r *Ring) Secrets() transport.Secrets { return *r.secrets.Load() }
 
-// Now is the present secret.
-func (r *Ring) Now() transport.Secret { return r.Secrets().Now }
+// Current returns the current secret.
+func (r *Ring) Current() transport.Secret { return r.Secrets().Now }
 
-// Mesh is the present fingerprint of the mesh.
+// Mesh returns the current fingerprint of the mesh.
 func (r *Ring) Mesh() trust.Fingerprint { return r.identities.mesh() }
 
-// Meshes are all fingerprints by which clients know the mesh, the present one first.
+// Meshes returns all fingerprints by which clients identify the mesh, the current one first.
 func (r *Ring) Meshes() []trust.Fingerprint { return r.identities.meshes() }
 
-// Authority is the certificate of the authority with a fingerprint, or else the present one.
+// Authority returns the CA certificate with fingerprint f, or the current one if there is none.
 func (r *Ring) Authority(f trust.Fingerprint) []byte { return r.identities.authority(f) }
 
-// GossipKeys are the keys with which gossip is encrypted.
+// GossipKeys returns the keys that encrypt gossip.
 func GossipKeys(s transport.Secrets) (keys [][]byte) {
 	for _, one := range s.Accepted() {
 		keys = append(keys, one.Key("gossip"))
@@ -67,9 +68,9 @@ func GossipKeys(s transport.Secrets) (keys [][]byte) {
 	return keys
 }
 
-// use stores secrets, and makes all parts of the node use them.
+// use saves s and switches all components of the node to it.
 func (r *Ring) use(s transport.Secrets) error {
-	if err := keep(r.file, s); err != nil {
+	if err := saveSecrets(r.file, s); err != nil {
 		return err
 	}
 	r.secrets.Store(&s)
@@ -79,20 +80,20 @@ func (r *Ring) use(s transport.Secrets) error {
 	return r.Changed(s)
 }
 
-// Take does this node's part of a step of a replacement. Repeating it does no harm.
-func (r *Ring) Take(s transport.Secrets) error {
-	r.step.Lock()
-	defer r.step.Unlock()
+// ApplyStep applies a rotation step on this node. It is idempotent.
+func (r *Ring) ApplyStep(s transport.Secrets) error {
+	r.stepMu.Lock()
+	defer r.stepMu.Unlock()
 	have := r.Secrets()
 	learning := have.Also != (transport.Secret{}) && !have.Replaced()
 	switch {
 	case !slices.Contains(have.Accepted(), s.Now):
 		return errors.New("it does not know the secret that it is to use")
-	case learning && s.Now == have.Now && s.Also != have.Also && time.Since(r.learned) < replaceTime:
+	case learning && s.Now == have.Now && s.Also != have.Also && time.Since(r.learnedAt) < rotationTimeout:
 		return errors.New("the secret is being replaced by another request: try again in a minute")
 	}
 	if s.Also != have.Also {
-		r.learned = time.Now()
+		r.learnedAt = time.Now()
 	}
 	return r.use(s)
 }

@@ -14,25 +14,26 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// Settings say where a node gets its secrets, and which mesh it is to join.
+// Settings specifies where a node gets its secrets and which mesh it joins.
 type Settings struct {
 	DataDir                  string
-	Secret, SecretFile       string // of the mesh, as a text or in a file
+	Secret, SecretFile       string // the mesh secret, as a string or in a file
 	JoinToken, JoinTokenFile string // likewise
 	Join                     []string
 	NewMesh                  bool
 	BootstrapExpect          int
-	Loopback                 bool // the node is reached from its own machine alone
+	Loopback                 bool // the node is reachable only from its own machine
 }
 
-// Secrets gives the secrets of the node's mesh: those of the settings, or of an earlier start. Without either, nodes on loopback share one secret for
-// each user, and beyond loopback a node that creates a mesh makes one. Other nodes get it by a join token (Settings.AskToJoin).
+// Secrets returns the secrets of the node's mesh, from the settings or from an earlier start. If
+// there are none, nodes on loopback share one secret per user, and beyond loopback a node that
+// creates a mesh generates one. Other nodes obtain it with a join token (see Settings.RequestJoin).
 func (c Settings) Secrets() (s transport.Secrets, err error) {
 	file := filepath.Join(c.DataDir, SecretFile)
-	kept, err := read(file)
+	kept, err := readSecrets(file)
 	switch {
 	case c.Secret != "" || c.SecretFile != "":
-		return c.givenSecrets(file, kept, err == nil)
+		return c.configuredSecrets(file, kept, err == nil)
 	case !errors.Is(err, fs.ErrNotExist):
 		return kept, err
 	case c.Loopback:
@@ -50,15 +51,16 @@ func (c Settings) Secrets() (s transport.Secrets, err error) {
 	return s, errors.New("this node belongs to no mesh: create one with --new-mesh, or join one with --join and a join token")
 }
 
-// givenSecrets are those of the settings, unless the mesh has got another secret since they were written.
-func (c Settings) givenSecrets(file string, kept transport.Secrets, isKept bool) (s transport.Secrets, err error) {
+// configuredSecrets returns the secrets in the settings, unless the mesh secret has been rotated
+// since the settings were written.
+func (c Settings) configuredSecrets(file string, kept transport.Secrets, isKept bool) (s transport.Secrets, err error) {
 	from := c.SecretFile
 	if c.Secret != "" {
 		from = SecretVariable
 		if s, err = transport.ParseSecrets(c.Secret); err != nil {
 			return s, fmt.Errorf("%s cannot be used: %w", SecretVariable, err)
 		}
-	} else if s, err = read(c.SecretFile); err != nil {
+	} else if s, err = readSecrets(c.SecretFile); err != nil {
 		return s, err
 	}
 	switch {
@@ -76,11 +78,12 @@ func (c Settings) hasState() bool {
 		return false
 	}
 	_, err := consensus.Members(c.DataDir)
-	return !errors.Is(err, consensus.ErrNoState) // an earlier start has found no mesh
+	return !errors.Is(err, consensus.ErrNoState) // an earlier start found no mesh
 }
 
-// firstSecret is for a state without a secret: it was made from a backup, or written before nodes had one. A node that is alone makes one. Several would
-// each make another and never find each other again.
+// firstSecret generates a secret for a state that has none, because it was restored from a backup
+// or written before nodes had secrets. Only a single-node mesh may do so: several nodes would each
+// generate a different secret and never find each other again.
 func (c Settings) firstSecret() (s transport.Secrets, err error) {
 	members, err := consensus.Members(c.DataDir)
 	if err != nil {

@@ -54,7 +54,7 @@ func TestMeshSecret(t *testing.T) {
 	if err != nil || first.Now == (transport.Secret{}) {
 		t.Fatalf("the first node: %v, %v", first, err)
 	}
-	if err := keep(kept, transport.Only(given)); err != nil {
+	if err := saveSecrets(kept, transport.Only(given)); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(kept); err != nil || info.Mode().Perm() != 0o600 {
@@ -106,7 +106,8 @@ func TestASecondTry(t *testing.T) {
 	}
 }
 
-// A stopped node gets the secret that its mesh agrees on, and still opens what was encrypted with its own.
+// A stopped node gets the secret that its mesh agrees on, and still opens what was encrypted with
+// its own.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	dir, common := t.TempDir(), transport.NewSecret()
@@ -126,7 +127,7 @@ func TestAdopt(t *testing.T) {
 	}
 	opened.Close()
 	own := transport.NewSecret()
-	if err := keep(filepath.Join(dir, SecretFile), transport.Only(own)); err != nil {
+	if err := saveSecrets(filepath.Join(dir, SecretFile), transport.Only(own)); err != nil {
 		t.Fatal(err)
 	}
 	c := Settings{DataDir: dir, SecretFile: file}

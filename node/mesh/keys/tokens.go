@@ -11,13 +11,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// adminKey is the purpose of the key that signs the tokens of AdminToken.
+// adminKey is the purpose label of the key that signs the tokens returned by AdminToken.
 const adminKey = "administrator"
 
-// AdminToken makes a token that allows everything until a time, for those who can read the data directory of a node. It needs no running
-// node, and all nodes of the mesh recognise it by their secret.
+// AdminToken returns a token that grants all permissions until the given time, for users who can
+// read a node's data directory. It needs no running node, and every node of the mesh can verify it
+// with the mesh secret.
 func AdminToken(dir string, until time.Time) (string, error) {
-	s, err := read(filepath.Join(dir, SecretFile))
+	s, err := readSecrets(filepath.Join(dir, SecretFile))
 	if err != nil {
 		return "", fmt.Errorf("%s is not the data directory of a node, or belongs to another user: %w", dir, err)
 	}
@@ -32,13 +33,14 @@ func adminToken(s transport.Secret, until time.Time) (string, error) {
 	return trust.Signed(s.Key(adminKey), authority.Fingerprint(), until).Text(), nil
 }
 
-// Signed tells whether AdminToken made a token, and its time has not come.
+// Signed reports whether t was created by AdminToken and has not expired.
 func (r *Ring) Signed(t trust.Token) bool {
 	return slices.ContainsFunc(r.Secrets().Accepted(), func(s transport.Secret) bool { return t.SignedBy(s.Key(adminKey), time.Now()) })
 }
 
-// FirstToken is the first token of a mesh, which may do everything. It follows from the secret, so every node can make sure that it
-// exists, and root on a node can read it again with 'coflux-node init'.
+// FirstToken returns the first token of a mesh, which has all permissions. It is derived from the
+// secret, so every node can ensure that it exists, and root on a node can retrieve it with
+// 'coflux-node init'.
 func FirstToken(secret transport.Secret) (trust.Token, error) {
 	authority, err := secret.Authority()
 	if err != nil {
@@ -47,7 +49,7 @@ func FirstToken(secret transport.Secret) (trust.Token, error) {
 	return trust.Token{Prefix: trust.APIPrefix, Secret: [32]byte(secret.Key("admin token")), Mesh: authority.Fingerprint()}, nil
 }
 
-// CreateFirst is the request that lets clients use the first token.
+// CreateFirst returns the request that registers the first token for use by clients.
 func CreateFirst(t trust.Token) scheduler.Request {
 	return &scheduler.CreateToken{Name: "first", Hash: t.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.Everywhere}}
 }

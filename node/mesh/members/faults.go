@@ -16,31 +16,34 @@ import (
 )
 
 const (
-	// faultsEvery is how often a node looks for faults around it. An answer may take half of that.
-	faultsEvery = 10 * time.Second
-	// clocksDiffer is how far a clock may be from those of the others. Machines that ask a time server differ by less than a second.
-	clocksDiffer = 5 * time.Second
-	// faultLasts is how long a node must be suspected or its peer port silent. A restart takes less time.
-	faultLasts = 20 * time.Second
+	// faultCheckInterval is how often a node checks for faults. Other nodes have half of that time
+	// to respond.
+	faultCheckInterval = 10 * time.Second
+	// maxClockSkew is how far a clock may be from those of the other nodes. Machines that use a
+	// time server differ by less than a second.
+	maxClockSkew = 5 * time.Second
+	// faultGracePeriod is how long a node must be suspected, or its peer port unresponsive, before
+	// a fault is reported. A restart takes less time.
+	faultGracePeriod = 20 * time.Second
 )
 
-// Faults finds what is wrong with machines and their network while the mesh still works.
+// Faults detects problems with machines and their network while the mesh still works.
 type Faults struct {
 	*Table
 	Peers *peers.Client
 
-	mu   sync.Mutex           // guards list
-	list []seen               // in the last look
-	mute map[string]time.Time // nodes that do not answer, with the first time
+	mu                sync.Mutex           // guards list
+	list              []observedFault      // found by the last check
+	unresponsiveSince map[string]time.Time // by node id
 }
 
-// seen is a fault with the time when it was first seen.
-type seen struct {
+// observedFault is a fault and the time when it was first observed.
+type observedFault struct {
 	wire.Fault
 	since time.Time
 }
 
-// List gives the faults that this node sees.
+// List returns the faults that this node has detected.
 func (f *Faults) List() (faults []wire.Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -51,32 +54,32 @@ func (f *Faults) List() (faults []wire.Fault) {
 	return faults
 }
 
-// Run looks again and again.
+// Run checks for faults periodically until ctx is done.
 func (f *Faults) Run(ctx context.Context) {
-	for clock.Pause(ctx, faultsEvery) {
-		f.look(ctx)
+	for clock.Pause(ctx, faultCheckInterval) {
+		f.check(ctx)
 	}
 }
 
-// answer is what a look learns of another node.
-type answer struct {
+// probeResult is the result of probing another node.
+type probeResult struct {
 	gossip.Member
-	here  bool
-	ahead time.Duration // of its clock
-	zones string        // the version of its time zone rules
+	responded   bool
+	clockOffset time.Duration // positive if its clock is ahead
+	zones       string        // the version of its time zone rules
 }
 
-func (f *Faults) look(ctx context.Context) {
+func (f *Faults) check(ctx context.Context) {
 	timezones.Refresh() // the system's package may have been updated
-	answers := f.ask(ctx)
-	found := slices.Concat(f.silent(f.Name(f.Self), answers, time.Now()), blockedUDP(answers, time.Now()), wrongClocks(f.Name(f.Self), f.Self, answers), sameNames(f.Gossip.Members()), f.missing(), f.wrongTime(time.Now()))
-	found = append(found, oldTimeZones(append(answers, answer{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, zones: timezones.Version()}))...)
+	answers := f.probe(ctx)
+	found := slices.Concat(f.unreachablePeers(f.Name(f.Self), answers, time.Now()), blockedUDP(answers, time.Now()), skewedClocks(f.Name(f.Self), f.Self, answers), duplicateNames(f.Gossip.Members()), f.deadJoinAddresses(), f.logTimeAhead(time.Now()))
+	found = append(found, oldTimeZones(append(answers, probeResult{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, zones: timezones.Version()}))...)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var list []seen
+	var list []observedFault
 	for _, fault := range found {
-		s := seen{fault, time.Now()}
-		if k := slices.IndexFunc(f.list, func(before seen) bool { return before.Same(fault) }); k >= 0 {
+		s := observedFault{fault, time.Now()}
+		if k := slices.IndexFunc(f.list, func(before observedFault) bool { return before.Same(fault) }); k >= 0 {
 			s.since = f.list[k].since
 		}
 		list = append(list, s)
@@ -84,14 +87,14 @@ func (f *Faults) look(ctx context.Context) {
 	f.list = list
 }
 
-// ask asks all nodes that gossip sees for an answer on their peer port.
-func (f *Faults) ask(ctx context.Context) []answer {
-	ctx, cancel := context.WithTimeout(ctx, faultsEvery/2)
+// probe sends a request to the peer port of every other node that gossip lists as present.
+func (f *Faults) probe(ctx context.Context) []probeResult {
+	ctx, cancel := context.WithTimeout(ctx, faultCheckInterval/2)
 	defer cancel()
-	var answers []answer
+	var answers []probeResult
 	for _, m := range f.Gossip.Members() {
 		if !m.Self && m.State != gossip.Gone {
-			answers = append(answers, answer{Member: m})
+			answers = append(answers, probeResult{Member: m})
 		}
 	}
 	var wg sync.WaitGroup
@@ -101,8 +104,8 @@ func (f *Faults) ask(ctx context.Context) []answer {
 			load, err := LoadOf(ctx, f.Peers, a.ID)
 			took := time.Since(began)
 			a.zones = load.TimeZones
-			if a.here = err == nil; a.here && load.Wall != 0 {
-				a.ahead = time.UnixMilli(load.Wall).Sub(began.Add(took / 2))
+			if a.responded = err == nil; a.responded && load.Wall != 0 {
+				a.clockOffset = time.UnixMilli(load.Wall).Sub(began.Add(took / 2))
 			}
 		})
 	}
@@ -110,30 +113,31 @@ func (f *Faults) ask(ctx context.Context) []answer {
 	return answers
 }
 
-// silent finds nodes that gossip can reach and this node cannot.
-func (f *Faults) silent(name string, answers []answer, now time.Time) (found []wire.Fault) {
-	mute := map[string]time.Time{}
+// unreachablePeers returns faults for nodes that gossip can reach but this node cannot.
+func (f *Faults) unreachablePeers(name string, answers []probeResult, now time.Time) (found []wire.Fault) {
+	unresponsive := map[string]time.Time{}
 	for _, a := range answers {
-		if a.here || a.State != gossip.Alive {
+		if a.responded || a.State != gossip.Alive {
 			continue
 		}
-		mute[a.ID] = now
-		if since, known := f.mute[a.ID]; known {
-			mute[a.ID] = since
+		unresponsive[a.ID] = now
+		if since, known := f.unresponsiveSince[a.ID]; known {
+			unresponsive[a.ID] = since
 		}
-		if now.Sub(mute[a.ID]) >= faultLasts {
+		if now.Sub(unresponsive[a.ID]) >= faultGracePeriod {
 			found = append(found, wire.Fault{Kind: "peer port", Node: a.ID, Name: a.Name,
 				Text: fmt.Sprintf("%s gets no answer from %s at %s: let TCP through to that port", name, a.Name, a.PeerAddr)})
 		}
 	}
-	f.mute = mute
+	f.unresponsiveSince = unresponsive
 	return found
 }
 
-// blockedUDP finds nodes that answer, though gossip has suspected them for long.
-func blockedUDP(answers []answer, now time.Time) (found []wire.Fault) {
+// blockedUDP returns faults for nodes that respond although gossip has suspected them for a long
+// time.
+func blockedUDP(answers []probeResult, now time.Time) (found []wire.Fault) {
 	for _, a := range answers {
-		if a.here && a.State == gossip.Suspect && now.Sub(a.Since) >= faultLasts {
+		if a.responded && a.State == gossip.Suspect && now.Sub(a.Since) >= faultGracePeriod {
 			found = append(found, wire.Fault{Kind: "UDP", Node: a.ID, Name: a.Name,
 				Text: fmt.Sprintf("%s answers, but not by UDP: let UDP through to %s, and from there to the other nodes", a.Name, a.GossipAddr)})
 		}
@@ -141,40 +145,40 @@ func blockedUDP(answers []answer, now time.Time) (found []wire.Fault) {
 	return found
 }
 
-// wrongClocks finds nodes whose clocks are far from that of most nodes.
-func wrongClocks(name, self string, answers []answer) (found []wire.Fault) {
-	answers = slices.DeleteFunc(slices.Clone(answers), func(a answer) bool { return !a.here })
-	answers = append(answers, answer{Member: gossip.Member{ID: self, Name: name}})
-	slices.SortFunc(answers, func(a, b answer) int { return strings.Compare(a.ID, b.ID) }) // so that all nodes say the same
+// skewedClocks returns faults for nodes whose clocks are far from those of most nodes.
+func skewedClocks(name, self string, answers []probeResult) (found []wire.Fault) {
+	answers = slices.DeleteFunc(slices.Clone(answers), func(a probeResult) bool { return !a.responded })
+	answers = append(answers, probeResult{Member: gossip.Member{ID: self, Name: name}})
+	slices.SortFunc(answers, func(a, b probeResult) int { return strings.Compare(a.ID, b.ID) }) // so that all nodes report the same faults
 	var clocks []time.Duration
 	for _, a := range answers {
-		clocks = append(clocks, a.ahead)
+		clocks = append(clocks, a.clockOffset)
 	}
 	slices.Sort(clocks)
 	if len(answers) == 2 {
-		if apart := clocks[1] - clocks[0]; apart > clocksDiffer {
+		if apart := clocks[1] - clocks[0]; apart > maxClockSkew {
 			return []wire.Fault{{Kind: "clock", Node: answers[0].ID, Name: answers[0].Name,
-				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: let both ask a time server", answers[0].Name, answers[1].Name, roughly(apart))}}
+				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: let both ask a time server", answers[0].Name, answers[1].Name, formatApproxDuration(apart))}}
 		}
 		return nil
 	}
 	middle := clocks[len(clocks)/2]
 	for _, a := range answers {
-		if apart := a.ahead - middle; apart.Abs() > clocksDiffer {
+		if apart := a.clockOffset - middle; apart.Abs() > maxClockSkew {
 			word := "ahead of"
 			if apart < 0 {
 				word = "behind"
 			}
 			found = append(found, wire.Fault{Kind: "clock", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("the clock of %s is %s %s those of most nodes: let that machine ask a time server", a.Name, roughly(apart.Abs()), word)})
+				Text: fmt.Sprintf("the clock of %s is %s %s those of most nodes: let that machine ask a time server", a.Name, formatApproxDuration(apart.Abs()), word)})
 		}
 	}
 	return found
 }
 
-// oldTimeZones finds nodes with older time zone rules than another node. The leader's rules decide
-// when schedules are due, so these times could change with the leader.
-func oldTimeZones(nodes []answer) (found []wire.Fault) {
+// oldTimeZones returns faults for nodes with older time zone rules than another node. The leader's
+// rules decide when schedules are due, so these times could change with the leader.
+func oldTimeZones(nodes []probeResult) (found []wire.Fault) {
 	newest := nodes[0]
 	for _, n := range nodes {
 		if timezones.Newer(n.zones, newest.zones) {
@@ -191,19 +195,20 @@ func oldTimeZones(nodes []answer) (found []wire.Fault) {
 	return found
 }
 
-// wrongTime finds that log time is ahead, because the clocks of the machines were.
-func (f *Faults) wrongTime(now time.Time) []wire.Fault {
+// logTimeAhead returns a fault if log time is ahead, which happens when the machines' clocks were
+// ahead.
+func (f *Faults) logTimeAhead(now time.Time) []wire.Fault {
 	leader, _, _ := f.Host.Leader()
 	ahead := time.UnixMilli(f.Store.View().Time()).Sub(now)
 	if leader == "" || ahead < time.Minute {
 		return nil
 	}
 	return []wire.Fault{{Kind: "time", Node: leader, Name: f.Name(leader),
-		Text: fmt.Sprintf("the time of the mesh is %s ahead of %s: it is set right a few minutes after the clocks of most voters are", roughly(ahead), f.Name(f.Self))}}
+		Text: fmt.Sprintf("the time of the mesh is %s ahead of %s: it is set right a few minutes after the clocks of most voters are", formatApproxDuration(ahead), f.Name(f.Self))}}
 }
 
-// roughly rounds a duration to what matters of it.
-func roughly(d time.Duration) string {
+// formatApproxDuration formats d, rounded to whole seconds, minutes, hours or days.
+func formatApproxDuration(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%d seconds", int(d.Round(time.Second).Seconds()))
@@ -215,8 +220,8 @@ func roughly(d time.Duration) string {
 	return fmt.Sprintf("%d days", int(d.Hours()/24+0.5))
 }
 
-// sameNames finds live nodes that people cannot tell apart.
-func sameNames(members []gossip.Member) (found []wire.Fault) {
+// duplicateNames returns faults for live nodes that share a name.
+func duplicateNames(members []gossip.Member) (found []wire.Fault) {
 	ids := map[string][]string{}
 	for _, m := range members {
 		if m.State != gossip.Gone {
@@ -235,8 +240,8 @@ func sameNames(members []gossip.Member) (found []wire.Fault) {
 	return found
 }
 
-// missing finds addresses of --join that lead to no node.
-func (f *Faults) missing() (found []wire.Fault) {
+// deadJoinAddresses returns faults for --join addresses at which no node responds.
+func (f *Faults) deadJoinAddresses() (found []wire.Fault) {
 	for _, address := range f.Gossip.Unanswered() {
 		found = append(found, wire.Fault{Kind: "join " + address, Node: f.Self, Name: f.Name(f.Self),
 			Text: fmt.Sprintf("%s was started with --join %s, where no node answers: if that machine is gone for good, name another one there", f.Name(f.Self), address)})

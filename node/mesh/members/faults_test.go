@@ -32,12 +32,12 @@ func TestWrongClocks(t *testing.T) {
 		"two, so who is right": {ahead: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: let both ask a time server"}},
 		"a year":               {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of those of most nodes" + ask}},
 	} {
-		answers := []answer{{Member: gossip.Member{ID: "z", Name: "z"}, ahead: time.Hour}} // did not answer
+		answers := []probeResult{{Member: gossip.Member{ID: "z", Name: "z"}, clockOffset: time.Hour}} // did not answer
 		for i, ahead := range tt.ahead {
 			id := string(rune('b' + i))
-			answers = append(answers, answer{Member: gossip.Member{ID: id, Name: id}, here: true, ahead: ahead})
+			answers = append(answers, probeResult{Member: gossip.Member{ID: id, Name: id}, responded: true, clockOffset: ahead})
 		}
-		if diff := cmp.Diff(tt.want, textsOf(wrongClocks("a", "a", answers))); diff != "" {
+		if diff := cmp.Diff(tt.want, textsOf(skewedClocks("a", "a", answers))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -46,8 +46,8 @@ func TestWrongClocks(t *testing.T) {
 func TestBlockedPorts(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	answers := func(state gossip.State, here bool) []answer {
-		return []answer{{here: here, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultLasts), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
+	answers := func(state gossip.State, here bool) []probeResult {
+		return []probeResult{{responded: here, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultGracePeriod), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
 	}
 	if found := blockedUDP(answers(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "let UDP through to 10.0.0.2:7946") {
 		t.Errorf("suspected, but there: %v", found)
@@ -61,10 +61,10 @@ func TestBlockedPorts(t *testing.T) {
 		here  bool
 		want  []string
 	}{
-		{0, false, nil}, {faultLasts, false, []string{"a gets no answer from b at 10.0.0.2:7947: let TCP through to that port"}}, {0, true, nil}, {faultLasts, false, nil},
+		{0, false, nil}, {faultGracePeriod, false, []string{"a gets no answer from b at 10.0.0.2:7947: let TCP through to that port"}}, {0, true, nil}, {faultGracePeriod, false, nil},
 	} {
 		now = now.Add(tt.after)
-		if diff := cmp.Diff(tt.want, textsOf(f.silent("a", answers(gossip.Alive, tt.here), now))); diff != "" {
+		if diff := cmp.Diff(tt.want, textsOf(f.unreachablePeers("a", answers(gossip.Alive, tt.here), now))); diff != "" {
 			t.Errorf("look %d: %s", i, diff)
 		}
 	}
@@ -80,7 +80,7 @@ func TestSameNames(t *testing.T) {
 		}
 		members = append(members, m)
 	}
-	found := sameNames(members)
+	found := duplicateNames(members)
 	if len(found) != 1 || !strings.Contains(found[0].Text, "2 nodes are named db (N0, N1), and what requires node:db runs") {
 		t.Errorf("%v", found)
 	}
@@ -88,13 +88,13 @@ func TestSameNames(t *testing.T) {
 
 func TestOldTimeZones(t *testing.T) {
 	t.Parallel()
-	node := func(name, version string) answer {
-		return answer{Member: gossip.Member{ID: name, Name: name}, zones: version}
+	node := func(name, version string) probeResult {
+		return probeResult{Member: gossip.Member{ID: name, Name: name}, zones: version}
 	}
-	if found := oldTimeZones([]answer{node("unknown", ""), node("a", "2026f"), node("b", "2026f")}); len(found) > 0 {
+	if found := oldTimeZones([]probeResult{node("unknown", ""), node("a", "2026f"), node("b", "2026f")}); len(found) > 0 {
 		t.Error(found)
 	}
-	found := oldTimeZones([]answer{node("a", "2026f"), node("b", "2027a"), node("unknown", "")})
+	found := oldTimeZones([]probeResult{node("a", "2026f"), node("b", "2027a"), node("unknown", "")})
 	if len(found) != 1 || found[0].Node != "a" || !strings.Contains(found[0].Text, "2026f, but b has 2027a") {
 		t.Error(found)
 	}

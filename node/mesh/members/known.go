@@ -7,11 +7,12 @@ import (
 	"slices"
 )
 
-// KnownFile holds the gossip addresses of the members that were seen last. So a node finds the mesh again if the nodes of --join are away, or if it was
-// started without --join. It is a hint, and may be old or missing.
+// KnownFile holds the gossip addresses of the most recently seen members. It lets a node rejoin the
+// mesh if the --join nodes are away, or if it was started without --join. It is only a hint, and
+// may be stale or missing.
 const KnownFile = "gossip-peers.json"
 
-// Known reads the addresses that an earlier start has written down.
+// Known returns the addresses saved by an earlier start.
 func Known(dir string) (addresses []string) {
 	text, err := os.ReadFile(filepath.Join(dir, KnownFile))
 	if err != nil || json.Unmarshal(text, &addresses) != nil {
@@ -20,8 +21,9 @@ func Known(dir string) (addresses []string) {
 	return addresses
 }
 
-// Remember writes the addresses of the members down when they have changed. Members that left on purpose stay as long as gossip lists them.
-func (t *Table) Remember() {
+// SaveAddresses writes the members' addresses to KnownFile if they have changed. Members that left
+// deliberately are kept as long as gossip lists them.
+func (t *Table) SaveAddresses() {
 	if !t.Host.HasState() {
 		return
 	}
@@ -37,7 +39,7 @@ func (t *Table) Remember() {
 	if t.known == nil {
 		t.known = Known(t.Dir)
 	}
-	others := -1 // without this node
+	others := -1 // excludes this node
 	for m := range t.Store.View().Members() {
 		if !m.Removed {
 			others++
@@ -48,7 +50,7 @@ func (t *Table) Remember() {
 		return
 	}
 	t.known = addresses
-	text, _ := json.Marshal(addresses) // strings marshal
+	text, _ := json.Marshal(addresses) // marshaling strings cannot fail
 	file := filepath.Join(t.Dir, KnownFile)
 	err := os.WriteFile(file+".new", text, 0o600)
 	if err == nil {
@@ -59,8 +61,9 @@ func (t *Table) Remember() {
 	}
 }
 
-// withMissing adds addresses that were known before, until there is one for each other member of the mesh. A node that starts while some members are
-// away must not forget them, because only they may be there when it starts the next time.
+// withMissing adds previously known addresses to seen until there is one for each other member of
+// the mesh. A node that starts while some members are away must keep their addresses, because they
+// may be the only ones up at its next start.
 func withMissing(seen, before []string, others int) []string {
 	for _, address := range before {
 		if len(seen) < others && !slices.Contains(seen, address) {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Two of three nodes that each had met only the third one never found each other when that was away.
+// Two of three nodes that each had met only the third one never found each other when that was
+// away.
 func TestMembersThatAreAwayStayKnown(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

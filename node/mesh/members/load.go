@@ -8,14 +8,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-const pathLoad = "/v1/load" // GET how busy the node is
+const pathLoad = "/v1/load" // GET the node's load
 
-// ServeLoad tells other nodes how busy this one is.
+// ServeLoad returns the route that reports this node's load to other nodes.
 func ServeLoad(load func() wire.Load) peers.Routes {
 	return peers.Routes{"GET " + pathLoad: peers.JSON(func(*http.Request) (any, error) { return load(), nil })}
 }
 
-// LoadOf asks another node how busy it is.
+// LoadOf fetches the load of another node.
 func LoadOf(ctx context.Context, p *peers.Client, id string) (l wire.Load, err error) {
 	return l, p.JSON(ctx, id, pathLoad, &l)
 }

@@ -22,27 +22,29 @@ import (
 )
 
 const (
-	// removeEvery is how often the leader looks whether a node may go.
-	removeEvery = 500 * time.Millisecond
-	// lookAgainAfter is how long the leader waits before it looks again for values that only a dead node had.
-	lookAgainAfter = 10 * time.Second
+	// removalCheckInterval is how often the leader checks whether a node can be removed.
+	removalCheckInterval = 500 * time.Millisecond
+	// lostScanInterval is how long the leader waits before it scans again for values that only a
+	// dead node had.
+	lostScanInterval = 10 * time.Second
 )
 
-// removals is what the leader knows of the nodes that a person has removed. The wish itself is in the member table, so that the next leader continues
-// with it and finds out the rest again.
+// removals is the leader's in-memory state of the node removals that an operator has requested. The
+// request itself is in the member table, so the next leader resumes the removal and recomputes this
+// state.
 type removals struct {
-	mu    sync.Mutex         // guards the rest
-	waits map[string]string  // by id, what the removal waits for
-	looks map[string]lostOne // by id, what was found when values were looked for that only a dead node had
+	mu    sync.Mutex          // guards the rest
+	waits map[string]string   // by node id, what the removal is waiting for
+	scans map[string]lostScan // by node id, the last scan for values that only that dead node had
 }
 
-// lostOne says why a dead node may not be removed, and when that was found.
-type lostOne struct {
+// lostScan records why a dead node cannot be removed, and when that was determined.
+type lostScan struct {
 	why string
 	at  time.Time
 }
 
-func (r *removals) say(waits map[string]string) {
+func (r *removals) setWaiting(waits map[string]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.waits = waits
@@ -54,7 +56,8 @@ func (r *removals) waiting() map[string]string {
 	return maps.Clone(r.waits)
 }
 
-// Removal removes the nodes that a person wants to be removed, and prepares this node if it is one of them.
+// Removal removes the nodes whose removal an operator has requested, and prepares this node if it
+// is one of them.
 type Removal struct {
 	*Table
 	Router *peers.Router
@@ -63,26 +66,26 @@ type Removal struct {
 	Blobs  *blob.Mesh
 	Jobs   *maintenance.Jobs
 	Agent  func() *agent.Agent // nil on a machine without Python
-	// DrainTime bounds how long the node waits for its executions.
+	// DrainTime returns a context that limits how long the node waits for its executions.
 	DrainTime func(context.Context) (context.Context, context.CancelFunc)
 	// HandOver copies log lines and metrics to other nodes.
 	HandOver func(context.Context) error
-	Halt     func(error) // ends this node
+	Halt     func(error) // stops this node
 
 	removals  removals
 	departure atomic.Pointer[departure] // nil unless this node is being removed
-	leave     sync.Once                 // the mesh has removed this node
+	leave     sync.Once                 // runs once the mesh has removed this node
 	preparing sync.WaitGroup
 }
 
-const pathUnfinished = "/v1/left/" // GET what the node has to do before another one, or itself, may be removed
+const pathUnfinished = "/v1/left/" // GET the node's remaining work before a node, possibly itself, can be removed
 
-// Routes answers the leader that removes nodes.
+// Routes returns the routes that the leader calls while it removes nodes.
 func (rm *Removal) Routes() peers.Routes {
-	return peers.Routes{"GET " + pathUnfinished + "{id}": peers.JSON(func(r *http.Request) (any, error) { return rm.unfinished(r.PathValue("id")), nil })}
+	return peers.Routes{"GET " + pathUnfinished + "{id}": peers.JSON(func(r *http.Request) (any, error) { return rm.pendingWorkFor(r.PathValue("id")), nil })}
 }
 
-// Follow does the part of this node in the removal of nodes, this one included.
+// Follow performs this node's part in the removal of any node, including itself.
 func (rm *Removal) Follow(ctx context.Context) {
 	var before map[string]int64
 	for ctx.Err() == nil {
@@ -90,18 +93,19 @@ func (rm *Removal) Follow(ctx context.Context) {
 		rm.depart(ctx, view)
 		if now := Leavers(view); !maps.Equal(now, before) {
 			before = now
-			rm.Jobs.Hurry()
+			rm.Jobs.RepairSoon()
 		}
 		_ = view.Changed().Wait(ctx)
 	}
 }
 
-// Run removes nodes as soon as the mesh can do without them, until ctx ends. The leader does it.
+// Run removes nodes as soon as the mesh no longer needs them, until ctx is done. Only the leader
+// removes nodes.
 func (rm *Removal) Run(ctx context.Context) {
-	defer rm.removals.say(nil)
-	for clock.Pause(ctx, removeEvery) {
+	defer rm.removals.setWaiting(nil)
+	for clock.Pause(ctx, removalCheckInterval) {
 		if view := rm.Store.View().Watching(); len(Leavers(view)) == 0 {
-			rm.removals.say(nil)
+			rm.removals.setWaiting(nil)
 			_ = view.Changed().Wait(ctx)
 			continue
 		}
@@ -110,7 +114,7 @@ func (rm *Removal) Run(ctx context.Context) {
 		if l != nil {
 			view := rm.Store.View()
 			for id := range Leavers(view) {
-				waits[id] = rm.waitsFor(ctx, view.Member(id))
+				waits[id] = rm.blockedReason(ctx, view.Member(id))
 				if waits[id] != "" {
 					continue
 				}
@@ -122,31 +126,32 @@ func (rm *Removal) Run(ctx context.Context) {
 				})
 			}
 		}
-		rm.removals.say(waits)
+		rm.removals.setWaiting(waits)
 	}
 }
 
-// Waiting gives the reasons why nodes cannot be removed yet, by id. Only the leader knows them.
+// Waiting returns the reasons why nodes cannot be removed yet, by node id. They are available only
+// on the leader.
 func (rm *Removal) Waiting() map[string]string { return rm.removals.waiting() }
 
-// Wait returns when nothing more is done for the removal of this node.
+// Wait blocks until all work on this node's own removal has stopped.
 func (rm *Removal) Wait() { rm.preparing.Wait() }
 
-// unfinished is what a node still has to do before another one, or itself, may go.
-type unfinished struct {
-	Unaware bool `json:"unaware,omitempty"` // it has not heard of the removal
+// pendingWork is what a node still has to do before a node, possibly itself, can be removed.
+type pendingWork struct {
+	Unaware bool `json:"unaware,omitempty"` // the node has not seen the removal yet
 	Running int  `json:"running,omitempty"` // executions that it waits for
 	Values  bool `json:"values,omitempty"`  // copies of blobs
 	Lines   bool `json:"lines,omitempty"`   // copies of log lines
 }
 
-// waitsFor says why a node cannot be removed yet; "" if it can.
-func (rm *Removal) waitsFor(ctx context.Context, m *state.Member) string {
+// blockedReason returns the reason why m cannot be removed yet, or "" if it can.
+func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	seen, known := rm.Gossip.Lookup(m.ID)
 	alive := m.ID == rm.Self || known && seen.State != gossip.Gone
-	all := rm.askUnfinished(ctx, m.ID)
+	all := rm.collectPendingWork(ctx, m.ID)
 	if own := all[m.ID]; alive && own.Running > 0 {
-		return "it still runs " + counted(own.Running, "execution")
+		return "it still runs " + pluralize(own.Running, "execution")
 	}
 	servers, ok := rm.Host.Standing()
 	if !ok {
@@ -155,7 +160,7 @@ func (rm *Removal) waitsFor(ctx context.Context, m *state.Member) string {
 	switch servers.Without(m.ID) {
 	case consensus.AwaitsReplacement:
 		if in := nextVote(servers, 1); in > 0 {
-			return "another node has to vote in its place first (" + about(in) + ")"
+			return "another node has to vote in its place first (" + formatETA(in) + ")"
 		}
 		return "another node has to vote in its place first"
 	case consensus.AwaitsMajority:
@@ -174,10 +179,11 @@ func (rm *Removal) waitsFor(ctx context.Context, m *state.Member) string {
 	if alive || m.Destroyed {
 		return ""
 	}
-	return rm.onlyThere(ctx, m.ID)
+	return rm.checkLostValues(ctx, m.ID)
 }
 
-// liveOthers are the other live members. A node that was removed may be back and not know it yet, so it is not among them.
+// liveOthers returns the ids of the other live members. It excludes removed nodes, which may have
+// come back without having seen their removal yet.
 func (rm *Removal) liveOthers() []string {
 	view := rm.Store.View()
 	return slices.DeleteFunc(rm.Others(), func(id string) bool {
@@ -186,18 +192,19 @@ func (rm *Removal) liveOthers() []string {
 	})
 }
 
-// askUnfinished asks all live nodes what they have to do before one may go. A node that does not answer counts as unaware.
-func (rm *Removal) askUnfinished(ctx context.Context, leaver string) map[string]unfinished {
+// collectPendingWork asks all live nodes what they have to do before leaver can be removed. A node
+// that does not respond counts as Unaware.
+func (rm *Removal) collectPendingWork(ctx context.Context, leaver string) map[string]pendingWork {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	all := map[string]unfinished{rm.Self: rm.unfinished(leaver)}
+	all := map[string]pendingWork{rm.Self: rm.pendingWorkFor(leaver)}
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
 	for _, id := range rm.liveOthers() {
 		wg.Go(func() {
-			var l unfinished
+			var l pendingWork
 			if rm.Peers.JSON(ctx, id, pathUnfinished+leaver, &l) != nil {
-				l = unfinished{Unaware: true}
+				l = pendingWork{Unaware: true}
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -208,42 +215,44 @@ func (rm *Removal) askUnfinished(ctx context.Context, leaver string) map[string]
 	return all
 }
 
-// onlyThere looks for values of which a dead node had the only copy.
-func (rm *Removal) onlyThere(ctx context.Context, id string) string {
+// checkLostValues scans for values of which the dead node id had the only copy. It returns the
+// reason why the node cannot be removed, or "" if it can.
+func (rm *Removal) checkLostValues(ctx context.Context, id string) string {
 	rm.removals.mu.Lock()
-	last, known := rm.removals.looks[id]
+	last, known := rm.removals.scans[id]
 	rm.removals.mu.Unlock()
-	if known && time.Since(last.at) < lookAgainAfter {
+	if known && time.Since(last.at) < lostScanInterval {
 		return last.why
 	}
-	lost, err := rm.nowhere(ctx)
+	lost, err := rm.lostBlobs(ctx)
 	why := ""
 	switch {
 	case err != nil:
 		why = "it is not known yet whether it has the only copy of a value: " + err.Error()
 	case len(lost) > 0:
-		why = fmt.Sprintf("no live node has a copy of %s that the history names: start the node once more, or repeat this with --destroyed if its disk is lost", counted(len(lost), "value"))
+		why = fmt.Sprintf("no live node has a copy of %s that the history names: start the node once more, or repeat this with --destroyed if its disk is lost", pluralize(len(lost), "value"))
 	default:
 		return ""
 	}
 	rm.removals.mu.Lock()
 	defer rm.removals.mu.Unlock()
-	if rm.removals.looks == nil {
-		rm.removals.looks = map[string]lostOne{}
+	if rm.removals.scans == nil {
+		rm.removals.scans = map[string]lostScan{}
 	}
-	rm.removals.looks[id] = lostOne{why, time.Now()}
+	rm.removals.scans[id] = lostScan{why, time.Now()}
 	return why
 }
 
-func counted(n int, noun string) string {
+func pluralize(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// nowhere lists the blobs that the state or a log names and that no live node has, nor a place beyond the nodes.
-func (rm *Removal) nowhere(ctx context.Context) (keys []string, err error) {
+// lostBlobs returns the keys of the blobs that the state or a log references, and that are neither
+// on a live node nor in external storage.
+func (rm *Removal) lostBlobs(ctx context.Context) (keys []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	view, err := rm.Router.Linear(ctx)
@@ -251,11 +260,11 @@ func (rm *Removal) nowhere(ctx context.Context) (keys []string, err error) {
 		return nil, err
 	}
 	nodes := append(rm.liveOthers(), rm.Self)
-	named, err := rm.Jobs.Named(ctx, view, nodes)
+	named, err := rm.Jobs.Referenced(ctx, view, nodes)
 	if err != nil {
 		return nil, err
 	}
-	for some := range slices.Chunk(slices.Sorted(maps.Keys(named)), maintenance.AtOnce) {
+	for some := range slices.Chunk(slices.Sorted(maps.Keys(named)), maintenance.BatchSize) {
 		for _, node := range nodes {
 			if len(some) == 0 {
 				break
@@ -285,36 +294,36 @@ func (rm *Removal) nowhere(ctx context.Context) (keys []string, err error) {
 
 // departure is the state of this node's own removal.
 type departure struct {
-	stay    context.CancelCauseFunc // ends it, because the removal was cancelled
-	drained atomic.Bool             // nothing runs here any more
-	handed  atomic.Bool             // others have the log lines that are here
+	abort      context.CancelCauseFunc // called when the removal is cancelled
+	drained    atomic.Bool             // nothing runs here any more
+	handedOver atomic.Bool             // other nodes have this node's log lines
 }
 
-// Ready tells whether this node has done all that its own removal takes.
+// Ready reports whether this node has finished preparing for its own removal.
 func (rm *Removal) Ready() bool {
 	d := rm.departure.Load()
-	return d != nil && d.handed.Load()
+	return d != nil && d.handedOver.Load()
 }
 
-// unfinished is what this node has to do before one may go.
-func (rm *Removal) unfinished(leaver string) unfinished {
+// pendingWorkFor returns what this node has to do before leaver can be removed.
+func (rm *Removal) pendingWorkFor(leaver string) pendingWork {
 	row := rm.Store.View().Member(leaver)
 	if row == nil || row.LeavingAt == 0 {
-		return unfinished{Unaware: true}
+		return pendingWork{Unaware: true}
 	}
-	l := unfinished{Values: !rm.Jobs.CopiedWithout(leaver, row.LeavingAt)}
+	l := pendingWork{Values: !rm.Jobs.CopiedWithout(leaver, row.LeavingAt)}
 	if leaver == rm.Self {
 		d := rm.departure.Load()
-		l.Lines = d == nil || !d.handed.Load()
+		l.Lines = d == nil || !d.handedOver.Load()
 		if a := rm.Agent(); a != nil && (d == nil || !d.drained.Load()) {
-			l.Running = max(a.Holds(), 1)
+			l.Running = max(a.NumExecutions(), 1)
 		}
 	}
 	return l
 }
 
-// depart does what the removal of this node takes: it ends the executions here, and stops the node once the mesh has removed it. One goroutine calls it,
-// after each change of the member table.
+// depart advances this node's own removal: it drains the local executions, and stops the node once
+// the mesh has removed it. A single goroutine calls it after each change of the member table.
 func (rm *Removal) depart(ctx context.Context, view *state.View) {
 	self, d := view.Member(rm.Self), rm.departure.Load()
 	switch {
@@ -328,12 +337,12 @@ func (rm *Removal) depart(ctx context.Context, view *state.View) {
 	case self.LeavingAt > 0 && d == nil:
 		rm.Log.Info("this node is being removed from the mesh: it takes nothing new")
 		ctx, stay := context.WithCancelCause(ctx)
-		d = &departure{stay: stay}
+		d = &departure{abort: stay}
 		rm.departure.Store(d)
 		rm.preparing.Go(func() { rm.prepare(ctx, d) })
 	case self.LeavingAt == 0 && d != nil:
 		rm.Log.Info("the removal of this node was cancelled: it takes work again")
-		d.stay(agent.ErrStays)
+		d.abort(agent.ErrRemovalCancelled)
 		rm.departure.Store(nil)
 		if a := rm.Agent(); a != nil {
 			a.Resume()
@@ -341,7 +350,7 @@ func (rm *Removal) depart(ctx context.Context, view *state.View) {
 	}
 }
 
-// prepare waits for the executions here, and copies log lines to other nodes.
+// prepare waits for the local executions to finish, and copies log lines to other nodes.
 func (rm *Removal) prepare(ctx context.Context, d *departure) {
 	if a := rm.Agent(); a != nil {
 		drain, cancel := rm.DrainTime(ctx)
@@ -349,16 +358,16 @@ func (rm *Removal) prepare(ctx context.Context, d *departure) {
 		cancel()
 	}
 	d.drained.Store(true)
-	said := ""
-	for again := time.Duration(0); clock.Pause(ctx, again); again = time.Second {
+	lastLogged := ""
+	for delay := time.Duration(0); clock.Pause(ctx, delay); delay = time.Second {
 		err := rm.HandOver(ctx)
 		if err == nil {
-			d.handed.Store(true)
+			d.handedOver.Store(true)
 			return
 		}
-		if why := err.Error(); why != said && ctx.Err() == nil {
+		if why := err.Error(); why != lastLogged && ctx.Err() == nil {
 			rm.Log.Warn("log lines are not copied to other nodes yet; it is tried every second", "error", err)
-			said = why
+			lastLogged = why
 		}
 	}
 }

@@ -11,18 +11,20 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Whether only a dead node has some values is not looked for at each turn. The answer holds through a change of the leader.
+// Whether only a dead node has some values is not looked for at each turn. The answer holds through
+// a change of the leader.
 func TestAMissedValueIsNotForgotten(t *testing.T) {
 	t.Parallel()
 	n := &Removal{}
-	n.removals.looks = map[string]lostOne{"N": {"a value is missing", time.Now()}}
+	n.removals.scans = map[string]lostScan{"N": {"a value is missing", time.Now()}}
 	n.removals.waits = map[string]string{} // this node did not lead for a moment
-	if why := n.onlyThere(t.Context(), "N"); why != "a value is missing" {
+	if why := n.checkLostValues(t.Context(), "N"); why != "a value is missing" {
 		t.Errorf("the node may go: %q", why)
 	}
 }
 
-// The member table says which nodes hold data. Blobs to which a node's logs may refer stay until it is back, was removed, or has been away for a day.
+// The member table says which nodes hold data. Blobs to which a node's logs may refer stay until it
+// is back, was removed, or has been away for a day.
 func TestMembersThatBlobsWaitFor(t *testing.T) {
 	t.Parallel()
 	store := state.New()
@@ -33,8 +35,8 @@ func TestMembersThatBlobsWaitFor(t *testing.T) {
 		for _, id := range alive {
 			members = append(members, gossip.Member{ID: id, Name: "name of " + id})
 		}
-		testkit.Decide(t, store, now, append(sightings(store.View(), members), unheard(store.View(), alive, since, now)...)...)
-		return missed(store.View(), alive, now.UnixMilli())
+		testkit.Decide(t, store, now, append(memberUpdates(store.View(), members), awayUpdates(store.View(), alive, since, now)...)...)
+		return awaitedMembers(store.View(), alive, now.UnixMilli())
 	}
 	want := func(what string, got []string, ids ...string) {
 		t.Helper()
@@ -49,7 +51,7 @@ func TestMembersThatBlobsWaitFor(t *testing.T) {
 	if away := store.View().Member("c").AwaySince; away != now.UnixMilli() {
 		t.Errorf("away since %d", away)
 	}
-	now = now.Add(awayFor - time.Second)
+	now = now.Add(awayRetention - time.Second)
 	clear(since) // another leader
 	want("not a day yet", look("a", "b"), "c")
 	now = now.Add(time.Second)

@@ -18,61 +18,64 @@ import (
 )
 
 const (
-	// standingFor is how long the last answer is given again.
-	standingFor = time.Second
-	// Patience is how long the leader may take to answer. After that, a node says what it sees itself.
-	Patience = time.Second
-	// blinkFor is how long a voter that has answered the leader may be silent and still count as present, because a busy machine is no loss.
-	blinkFor = 2 * time.Second
+	// standingTTL is how long the last result is cached.
+	standingTTL = time.Second
+	// LeaderTimeout is how long the leader may take to respond. After that, a node reports its
+	// local view.
+	LeaderTimeout = time.Second
+	// voterGracePeriod is how long a voter that has responded to the leader may be silent and still
+	// count as present, so that a busy machine does not count as lost.
+	voterGracePeriod = 2 * time.Second
 )
 
-// Standings tells how many more nodes the mesh may lose.
+// Standings reports the failure tolerance of the mesh: how many more nodes it can lose.
 type Standings struct {
 	*Table
 	Peers   *peers.Client
 	Load    func() wire.Load         // of this node
-	Waiting func() map[string]string // by node that is to go, what its removal waits for
+	Waiting func() map[string]string // by id of a leaving node, what its removal is waiting for
 
-	mu   sync.Mutex // guards the rest; held during a request to the leader, so that all callers share the answer
-	last apitype.Standing
-	at   time.Time
-	of   []consensus.Server // the configuration that the answer was about
+	mu     sync.Mutex // guards the rest; held during a request to the leader, so that all callers share the result
+	last   apitype.Standing
+	at     time.Time
+	config []consensus.Server // the Raft configuration that last describes
 }
 
-const pathStanding = "/v1/standing" // GET how many more losses the mesh survives, of the leader
+const pathStanding = "/v1/standing" // GET the mesh's failure tolerance from the leader
 
-// Routes answers other nodes, on the leader.
+// Routes returns the routes that the leader serves to other nodes.
 func (st *Standings) Routes() peers.Routes {
-	return peers.Routes{"GET " + pathStanding: peers.JSON(func(r *http.Request) (any, error) { return st.ofLeader(r.Context()) })}
+	return peers.Routes{"GET " + pathStanding: peers.JSON(func(r *http.Request) (any, error) { return st.computeAsLeader(r.Context()) })}
 }
 
-// Now tells how many more nodes the mesh may lose. The leader computes it, because only the leader knows the health of the voters. Without a leader, a
-// node says what it sees.
+// Now returns how many more nodes the mesh can lose. The leader computes the result, because only
+// the leader tracks the health of the voters. Without a leader, the node reports its local view.
 func (st *Standings) Now(ctx context.Context) apitype.Standing {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	servers := st.Host.Servers()
-	if !st.at.IsZero() && time.Since(st.at) < standingFor && slices.Equal(servers, st.of) {
+	if !st.at.IsZero() && time.Since(st.at) < standingTTL && slices.Equal(servers, st.config) {
 		return st.last
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Patience) // others get this answer, too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LeaderTimeout) // other callers share this result
 	defer cancel()
 	leader, _, self := st.Host.Leader()
 	var now apitype.Standing
 	var err error
 	if self {
-		now, err = st.ofLeader(ctx)
+		now, err = st.computeAsLeader(ctx)
 	} else {
 		now, err = st.askLeader(ctx, leader)
 	}
 	if err != nil {
-		now = withoutLeader(Describe(st.seen(), st.Name, Around{}))
+		now = withoutLeader(Describe(st.localStanding(), st.Name, NodeReports{}))
 	}
-	st.last, st.at, st.of = now, time.Now(), servers
+	st.last, st.at, st.config = now, time.Now(), servers
 	return now
 }
 
-// withoutLeader does not promise that the mesh survives a loss: gossip notices a death only after a while, and the dead node may be the leader.
+// withoutLeader removes from s any claim that the mesh survives a loss: gossip detects a failure
+// only after a delay, and the dead node may be the leader.
 func withoutLeader(s apitype.Standing) apitype.Standing {
 	if s.Survives > 0 {
 		return apitype.Standing{Text: "may not survive a loss now: no leader has heard from all voters yet; ask again in a few seconds"}
@@ -80,18 +83,18 @@ func withoutLeader(s apitype.Standing) apitype.Standing {
 	return s
 }
 
-// ofLeader is computed by the leader; a node that does not lead gives an error.
-func (st *Standings) ofLeader(ctx context.Context) (apitype.Standing, error) {
+// computeAsLeader computes the standing. It returns an error if this node is not the leader.
+func (st *Standings) computeAsLeader(ctx context.Context) (apitype.Standing, error) {
 	servers, ok := st.Host.Standing()
 	if !ok {
 		return apitype.Standing{}, leader.ErrNotLeading
 	}
-	for i, server := range servers.Servers { // gossip hears at once of a node that stops
+	for i, server := range servers.Servers { // gossip detects a stopping node immediately
 		if m, ok := st.Gossip.Lookup(server.ID); ok && m.State == gossip.Gone {
 			servers.Servers[i].Alive = false
 		}
 	}
-	now := Describe(servers, st.Name, st.around(ctx))
+	now := Describe(servers, st.Name, st.collectReports(ctx))
 	now.Leaving = st.Waiting()
 	return now, nil
 }
@@ -103,8 +106,9 @@ func (st *Standings) askLeader(ctx context.Context, leader string) (now apitype.
 	return now, st.Peers.JSON(ctx, leader, pathStanding, &now)
 }
 
-// seen gives the voters that this node knows, with their state in gossip, for a node without a leader.
-func (st *Standings) seen() (s consensus.Standing) {
+// localStanding returns the voters known to this node, with their gossip state. It is used when
+// there is no leader.
+func (st *Standings) localStanding() (s consensus.Standing) {
 	for _, server := range st.Host.Servers() {
 		m, ok := st.Gossip.Lookup(server.ID)
 		s.Servers = append(s.Servers, consensus.ServerStanding{ID: server.ID, Voter: server.Voter, For: time.Hour,
@@ -113,19 +117,19 @@ func (st *Standings) seen() (s consensus.Standing) {
 	return s
 }
 
-// Around is what nodes say of themselves.
-type Around struct {
-	Copying bool            // a node still has copies of blobs to make because the members have changed
+// NodeReports is the status that nodes report about themselves.
+type NodeReports struct {
+	Copying bool            // a node still has blobs to replicate after a membership change
 	Full    map[string]bool // ids of nodes whose disks are full
-	// Stopping are the ids of nodes that finish their work and then end.
+	// Stopping holds the ids of nodes that are finishing their work before they exit.
 	Stopping map[string]bool
 }
 
-// around asks all nodes.
-func (st *Standings) around(ctx context.Context) Around {
+// collectReports fetches the status of all nodes.
+func (st *Standings) collectReports(ctx context.Context) NodeReports {
 	self := st.Load()
-	a := Around{Copying: self.Copying, Full: map[string]bool{st.Self: self.Full}, Stopping: map[string]bool{st.Self: self.Stopping}}
-	ctx, cancel := context.WithTimeout(ctx, Patience/3) // a node that hangs does not hold up the answer
+	a := NodeReports{Copying: self.Copying, Full: map[string]bool{st.Self: self.Full}, Stopping: map[string]bool{st.Self: self.Stopping}}
+	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout/3) // a hung node must not delay the result
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards a
@@ -141,8 +145,9 @@ func (st *Standings) around(ctx context.Context) Around {
 	return a
 }
 
-// Describe says how many more losses the mesh survives, and why. Nothing else computes this.
-func Describe(s consensus.Standing, name func(id string) string, around Around) apitype.Standing {
+// Describe returns how many more node losses the mesh survives, and why. This is computed nowhere
+// else.
+func Describe(s consensus.Standing, name func(id string) string, around NodeReports) apitype.Standing {
 	voters, there, spare := 0, 0, 0
 	var stopping []string
 	var missing []consensus.ServerStanding
@@ -152,7 +157,7 @@ func Describe(s consensus.Standing, name func(id string) string, around Around) 
 			if srv.Healthy && !srv.Leaving {
 				spare++
 			}
-		case srv.Alive && (srv.Healthy || srv.Heard && srv.For < blinkFor): // a node that has stopped says goodbye to gossip
+		case srv.Alive && (srv.Healthy || srv.Heard && srv.For < voterGracePeriod): // a node that stops announces it through gossip
 			voters, there = voters+1, there+1
 			if around.Stopping[srv.ID] {
 				stopping = append(stopping, name(srv.ID))
@@ -174,9 +179,9 @@ func Describe(s consensus.Standing, name func(id string) string, around Around) 
 	case voters == 0:
 		out.Text = "has not begun: this node still looks for the others"
 	case out.Survives < 0:
-		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are lost for good see 'coflux-node recover --help'", count, back(missing, name, around.Full, " or "))
+		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are lost for good see 'coflux-node recover --help'", count, restoreAdvice(missing, name, around.Full, " or "))
 	case out.Survives > 0:
-		out.Text = "survives the loss of any " + losses(out.Survives)
+		out.Text = "survives the loss of any " + formatNodeCount(out.Survives)
 		if len(missing) > 0 {
 			out.Text += ": " + count
 		}
@@ -187,7 +192,7 @@ func Describe(s consensus.Standing, name func(id string) string, around Around) 
 		}
 		out.Text = "does not survive the loss of a voter: " + strings.Join(stopping, " and ") + verb + " being stopped; start another node with --join"
 	case voters == 1:
-		out.Text = aloneText(s, name, spare)
+		out.Text = describeSingleVoter(s, name, spare)
 	default:
 		if len(missing) == 0 {
 			count = "all " + fmt.Sprint(voters) + " voters are needed"
@@ -201,15 +206,15 @@ func Describe(s consensus.Standing, name func(id string) string, around Around) 
 	return out
 }
 
-func losses(n int) string {
+func formatNodeCount(n int) string {
 	if words := []string{"", "one node", "two nodes", "three nodes"}; n < len(words) {
 		return words[n]
 	}
 	return fmt.Sprint(n, " nodes")
 }
 
-// aloneText describes a mesh with one voter.
-func aloneText(s consensus.Standing, name func(id string) string, spare int) string {
+// describeSingleVoter describes a mesh with one voter.
+func describeSingleVoter(s consensus.Standing, name func(id string) string, spare int) string {
 	if len(s.Servers) == 1 {
 		return "does not survive the loss of its only node; start two more with --join"
 	}
@@ -221,41 +226,42 @@ func aloneText(s consensus.Standing, name func(id string) string, spare int) str
 	if spare < 2 || s.Target < 3 {
 		return text + "with a third node it survives the loss of any one"
 	}
-	return text + "wait until two more vote (" + about(nextVote(s, 2)) + ")"
+	return text + "wait until two more vote (" + formatETA(nextVote(s, 2)) + ")"
 }
 
-// remedy says what to do to have a voter to spare again.
+// remedy returns advice on how to get a spare voter again.
 func remedy(s consensus.Standing, missing []consensus.ServerStanding, name func(id string) string, full map[string]bool) string {
 	if in := nextVote(s, 1); in >= 0 {
-		return "wait until a replacement votes (" + about(in) + ")"
+		return "wait until a replacement votes (" + formatETA(in) + ")"
 	}
 	missing = slices.DeleteFunc(missing, func(srv consensus.ServerStanding) bool { return srv.Leaving })
 	if len(missing) == 0 {
 		return "start another node with --join"
 	}
-	return back(missing, name, full, " and ") + ", or start another node with --join"
+	return restoreAdvice(missing, name, full, " and ") + ", or start another node with --join"
 }
 
-// back says how missing voters come back.
-func back(missing []consensus.ServerStanding, name func(id string) string, full map[string]bool, word string) string {
-	var off, crowded, parts []string
+// restoreAdvice returns advice on how to bring back the missing voters.
+func restoreAdvice(missing []consensus.ServerStanding, name func(id string) string, full map[string]bool, conjunction string) string {
+	var off, diskFull, parts []string
 	for _, srv := range missing {
 		if full[srv.ID] {
-			crowded = append(crowded, name(srv.ID))
+			diskFull = append(diskFull, name(srv.ID))
 		} else {
 			off = append(off, name(srv.ID))
 		}
 	}
 	if len(off) > 0 {
-		parts = append(parts, "start "+strings.Join(off, word)+" again or check the network")
+		parts = append(parts, "start "+strings.Join(off, conjunction)+" again or check the network")
 	}
-	if len(crowded) > 0 {
-		parts = append(parts, "make room on the disk of "+strings.Join(crowded, word))
+	if len(diskFull) > 0 {
+		parts = append(parts, "make room on the disk of "+strings.Join(diskFull, conjunction))
 	}
-	return strings.Join(parts, word)
+	return strings.Join(parts, conjunction)
 }
 
-// nextVote is how long it takes until so many replicas may vote, -1 if there are not as many.
+// nextVote returns the time until count replicas can vote, or -1 if there are fewer replicas than
+// that.
 func nextVote(s consensus.Standing, count int) time.Duration {
 	var replicas []time.Duration
 	replaced := time.Duration(-1) // until the first missing voter may be replaced
@@ -274,8 +280,8 @@ func nextVote(s consensus.Standing, count int) time.Duration {
 	return max(replicas[count-1], replaced)
 }
 
-// about rounds a duration up, as a person would say it.
-func about(d time.Duration) string {
+// formatETA formats d as a human-readable estimate, rounded up.
+func formatETA(d time.Duration) string {
 	seconds := int((d + time.Second - 1) / time.Second)
 	if seconds > 10 {
 		seconds = (seconds + 4) / 5 * 5

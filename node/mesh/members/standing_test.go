@@ -10,7 +10,8 @@ import (
 
 func TestStandingInOneSentence(t *testing.T) {
 	t.Parallel()
-	// Capitals are voters, ! is not healthy, # has a full disk, - is being removed, ~ is being stopped; a number is when a replica may vote, or a voter be replaced.
+	// Capitals are voters, ! is not healthy, # has a full disk, - is being removed, ~ is being
+	// stopped; a number is when a replica may vote, or a voter be replaced.
 	for _, c := range []struct {
 		servers  string
 		copying  bool
@@ -40,7 +41,7 @@ func TestStandingInOneSentence(t *testing.T) {
 		{"A B!# C!", false, 0, "has no majority: 1 of 3 voters is there; start c again or check the network or make room on the disk of b, or if they are lost for good see 'coflux-node recover --help'"},
 		{"A B! C! d", true, 0, "has no majority: 1 of 3 voters is there; start b or c again or check the network, or if they are lost for good see 'coflux-node recover --help'"},
 	} {
-		s, around := consensus.Standing{Target: 5}, Around{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
+		s, around := consensus.Standing{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
 		for _, word := range strings.Fields(c.servers) {
 			due, _ := time.ParseDuration("0" + strings.Trim(word[1:], "!#-~") + "s")
 			s.Servers = append(s.Servers, consensus.ServerStanding{ID: strings.ToLower(word[:1]), Voter: word[0] < 'a', For: time.Minute,
@@ -55,7 +56,8 @@ func TestStandingInOneSentence(t *testing.T) {
 	}
 }
 
-// Just after the leader has died, the next one has heard nothing from it: it is missing at once, although its silence is short.
+// Just after the leader has died, the next one has heard nothing from it: it is missing at once,
+// although its silence is short.
 func TestStandingJustAfterTheLeaderDied(t *testing.T) {
 	t.Parallel()
 	voter := func(id string, healthy, heard bool) consensus.ServerStanding {
@@ -67,17 +69,17 @@ func TestStandingJustAfterTheLeaderDied(t *testing.T) {
 		survives int
 	}{{false, 0}, {true, 1}} {
 		s := consensus.Standing{Target: 5, Servers: []consensus.ServerStanding{voter("a", true, true), voter("b", true, true), voter("c", false, c.heard)}}
-		if got := Describe(s, name, Around{}); got.Survives != c.survives {
+		if got := Describe(s, name, NodeReports{}); got.Survives != c.survives {
 			t.Errorf("heard %v: %+v", c.heard, got)
 		}
 	}
 	stopped := voter("c", true, true)
 	stopped.Alive = false
-	if got := Describe(consensus.Standing{Servers: []consensus.ServerStanding{voter("a", true, true), voter("b", true, true), stopped}}, name, Around{}); got.Survives != 0 {
+	if got := Describe(consensus.Standing{Servers: []consensus.ServerStanding{voter("a", true, true), voter("b", true, true), stopped}}, name, NodeReports{}); got.Survives != 0 {
 		t.Errorf("after a goodbye: %+v", got)
 	}
 	seen := consensus.Standing{Servers: []consensus.ServerStanding{voter("a", true, false), voter("b", true, false), voter("c", true, false)}}
-	if got := withoutLeader(Describe(seen, name, Around{})); got.Survives != 0 || strings.Contains(got.Text, "survives the loss") {
+	if got := withoutLeader(Describe(seen, name, NodeReports{})); got.Survives != 0 || strings.Contains(got.Text, "survives the loss") {
 		t.Errorf("without a leader: %+v", got)
 	}
 }

@@ -12,10 +12,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// awayAfter is how long a node must be away before the member table says so. A restart takes less time.
+// awayAfter is how long a node must be away before the member table marks it as away. A restart
+// takes less time.
 const awayAfter = scheduler.AwayAfter * time.Millisecond
 
-// Table is what a node knows of the nodes of its mesh. Gossip says which are there, Raft says which vote, and the state says which belong to the mesh.
+// Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft which of
+// them vote, and the state which belong to the mesh.
 type Table struct {
 	Self   string // the id of this node
 	Dir    string // the data directory
@@ -25,16 +27,16 @@ type Table struct {
 	Coord  *leader.Coordinator
 	Log    hclog.Logger
 
-	known []string // what KnownFile holds; of Remember
+	known []string // contents of KnownFile; owned by SaveAddresses
 }
 
-// PeerAddress is where a node's peer port is now, as gossip says.
+// PeerAddress returns the current address of a node's peer port, according to gossip.
 func (t *Table) PeerAddress(id string) (string, bool) {
 	m, ok := t.Gossip.Lookup(id)
 	return m.PeerAddr, ok
 }
 
-// Others are the ids of the other live nodes.
+// Others returns the ids of the other live nodes.
 func (t *Table) Others() (ids []string) {
 	self := t.Self
 	for _, id := range t.Gossip.Alive() {
@@ -45,7 +47,7 @@ func (t *Table) Others() (ids []string) {
 	return ids
 }
 
-// Infos gives Raft the members that gossip sees.
+// Infos returns the members that gossip lists as present, for use by Raft.
 func (t *Table) Infos() (out []consensus.MemberInfo) {
 	for _, m := range t.Gossip.Members() {
 		if m.State != gossip.Gone {
@@ -55,20 +57,20 @@ func (t *Table) Infos() (out []consensus.MemberInfo) {
 	return out
 }
 
-// Removed tells whether a node has been removed from the mesh.
+// Removed reports whether a node has been removed from the mesh.
 func (t *Table) Removed(id string) bool {
 	m := t.Store.View().Member(id)
 	return m != nil && m.Removed
 }
 
-// SameNode tells whether two ids belong to nodes of one name.
+// SameNode reports whether two ids belong to nodes with the same name.
 func (t *Table) SameNode(old, by string) bool {
 	row := t.Store.View().Member(old)
 	m, ok := t.Gossip.Lookup(by)
 	return ok && row != nil && m.Name != "" && m.Name == row.Name
 }
 
-// ReplaceID removes an id from the member table whose node has come back under another one.
+// ReplaceID removes the id old from the member table after its node has come back under a new id.
 func (t *Table) ReplaceID(old, by string) {
 	l := t.Coord.Leader()
 	if l == nil || t.Store.View().Member(old) == nil {
@@ -81,14 +83,14 @@ func (t *Table) ReplaceID(old, by string) {
 	})
 }
 
-// Leaving tells whether a node is being removed.
+// Leaving reports whether a node is being removed.
 func (t *Table) Leaving(id string) bool {
 	m := t.Store.View().Member(id)
 	return m != nil && m.LeavingAt > 0
 }
 
-// Leavers are the nodes that are being removed, by id, with the time when that was asked for. If a removal is cancelled and asked for again, the time is
-// another one.
+// Leavers returns the time at which removal was requested for each node that is being removed, by
+// id. If a removal is cancelled and requested again, the time changes.
 func Leavers(v *state.View) map[string]int64 {
 	since := map[string]int64{}
 	for m := range v.Members() {
@@ -99,7 +101,7 @@ func Leavers(v *state.View) map[string]int64 {
 	return since
 }
 
-// Name is how people call a node.
+// Name returns the display name of a node.
 func (t *Table) Name(id string) string {
 	if row := t.Store.View().Member(id); row != nil && row.Name != "" {
 		return row.Name
@@ -110,47 +112,50 @@ func (t *Table) Name(id string) string {
 	return id
 }
 
-// See notes in the member table, on the leader, which nodes belong to the mesh and which of them are away. It also raises the schema number when all
-// nodes have supported a higher one for long enough. since says when this node began to miss each node.
-func (t *Table) See(since map[string]time.Time) {
+// Reconcile, on the leader, records in the member table which nodes belong to the mesh and which of
+// them are away. It also raises the schema number once all nodes have supported a higher one for
+// long enough. since holds the time at which this node first found each node missing.
+func (t *Table) Reconcile(since map[string]time.Time) {
 	l := t.Coord.Leader()
 	if l == nil {
 		clear(since)
 		return
 	}
-	news := append(t.Unseen(), unheard(t.Store.View(), t.Gossip.Alive(), since, time.Now())...)
+	requests := append(t.PendingUpdates(), awayUpdates(t.Store.View(), t.Gossip.Alive(), since, time.Now())...)
 	if scheduler.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
-		news = append(news, &scheduler.RaiseSchema{})
+		requests = append(requests, &scheduler.RaiseSchema{})
 	}
-	for _, r := range news {
+	for _, r := range requests {
 		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 	}
 }
 
-// Unseen gives requests for the nodes of the mesh that gossip knows and the member table does not.
-func (t *Table) Unseen() []scheduler.Request {
+// PendingUpdates returns requests that record the nodes of the mesh that are known to gossip but
+// not to the member table.
+func (t *Table) PendingUpdates() []scheduler.Request {
 	cluster, servers := t.Host.ClusterID(), t.Host.Servers()
 	members := slices.DeleteFunc(t.Gossip.Members(), func(m gossip.Member) bool {
 		return m.ClusterID != cluster && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == m.ID })
 	})
-	return sightings(t.Store.View(), members)
+	return memberUpdates(t.Store.View(), members)
 }
 
-func sightings(v *state.View, members []gossip.Member) (news []scheduler.Request) {
+func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler.Request) {
 	for _, m := range members {
 		row := v.Member(m.ID)
 		if m.State == gossip.Gone || m.Name == "" || row != nil && row.Removed {
 			continue
 		}
 		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.AwaySince > 0 {
-			news = append(news, &scheduler.SeeMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema})
+			requests = append(requests, &scheduler.SeeMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema})
 		}
 	}
-	return news
+	return requests
 }
 
-// unheard gives requests for the members that have been away for a while without a note in the member table.
-func unheard(v *state.View, alive []string, since map[string]time.Time, now time.Time) (news []scheduler.Request) {
+// awayUpdates returns requests for the members that have been away for a while but are not yet
+// marked as away in the member table.
+func awayUpdates(v *state.View, alive []string, since map[string]time.Time, now time.Time) (requests []scheduler.Request) {
 	for row := range v.Members() {
 		switch {
 		case slices.Contains(alive, row.ID):
@@ -159,17 +164,19 @@ func unheard(v *state.View, alive []string, since map[string]time.Time, now time
 		case since[row.ID].IsZero():
 			since[row.ID] = now
 		case now.Sub(since[row.ID]) >= awayAfter:
-			news = append(news, &scheduler.SeeMember{ID: row.ID, Away: true})
+			requests = append(requests, &scheduler.SeeMember{ID: row.ID, Away: true})
 		}
 	}
-	return news
+	return requests
 }
 
-// awayFor is how long blobs are kept because a node is away. After that time, a blob that only this node's log lines refer to is lost.
-const awayFor = 24 * time.Hour
+// awayRetention is how long blobs are retained because a node is away. After that, a blob that is
+// referenced only by that node's log lines is lost.
+const awayRetention = 24 * time.Hour
 
-// Present gives the live nodes. complete tells whether they include every node that holds data: the members of the member table, and nodes of Raft's
-// configuration that are not in the table yet.
+// Present returns the live nodes. complete reports whether they include every node that holds data:
+// the members in the member table, and the nodes in the Raft configuration that are not in the
+// table yet.
 func (t *Table) Present() (nodes []string, complete bool) {
 	alive, view := slices.DeleteFunc(append(t.Others(), t.Self), t.Removed), t.Store.View()
 	now := view.Time()
@@ -181,13 +188,14 @@ func (t *Table) Present() (nodes []string, complete bool) {
 			return alive, false
 		}
 	}
-	return alive, len(missed(view, alive, now)) == 0
+	return alive, len(awaitedMembers(view, alive, now)) == 0
 }
 
-// missed gives the members that are away and may come back with data, so not those that were removed or have been away for long.
-func missed(v *state.View, alive []string, now int64) (ids []string) {
+// awaitedMembers returns the members that are away and may come back with data. It excludes those
+// that were removed or have been away for awayRetention.
+func awaitedMembers(v *state.View, alive []string, now int64) (ids []string) {
 	for m := range v.Members() {
-		long := m.AwaySince > 0 && now-m.AwaySince >= awayFor.Milliseconds()
+		long := m.AwaySince > 0 && now-m.AwaySince >= awayRetention.Milliseconds()
 		if !m.Removed && !long && !slices.Contains(alive, m.ID) {
 			ids = append(ids, m.ID)
 		}
@@ -195,7 +203,8 @@ func missed(v *state.View, alive []string, now int64) (ids []string) {
 	return ids
 }
 
-// Holders gives the live nodes that are to keep copies of blobs, by id, so not those that are being removed.
+// Holders returns the sorted ids of the live nodes that should keep copies of blobs. It excludes
+// nodes that are being removed.
 func (t *Table) Holders() []string {
 	ids := slices.DeleteFunc(append(t.Others(), t.Self), t.Leaving)
 	slices.Sort(ids)

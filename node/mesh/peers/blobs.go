@@ -14,14 +14,14 @@ import (
 
 const pathBlob = "/v1/blob/" // GET, PUT a blob by key
 
-// ServeBlobs gives the routes for the blobs on the disk of this node.
+// ServeBlobs returns the routes for the blobs on this node's disk.
 func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 	lacked := func(lacked func(context.Context, []string) ([]string, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			var keys []string
 			if decode(w, r, 1<<20, &keys) {
 				missing, err := lacked(r.Context(), keys)
-				answer(w, missing, err)
+				writeResult(w, missing, err)
 			}
 		}
 	}
@@ -34,7 +34,7 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 			}
 			defer body.Close()
 			w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
-			_, _ = io.Copy(w, body) // the other side notices a short body by its hash
+			_, _ = io.Copy(w, body) // the receiver detects a truncated body by its hash
 		},
 		"PUT " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
 			if err := local.PutKey(r.Context(), r.PathValue("key"), r.Body); err != nil {
@@ -49,7 +49,7 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 			var c maintenance.Collection
 			if decode(w, r, 1<<20, &c) {
 				removed, err := jobs.Remove(r.Context(), c)
-				answer(w, removed, err)
+				writeResult(w, removed, err)
 			}
 		},
 	}
@@ -73,15 +73,15 @@ type Blobs struct {
 	*Client
 	Self   string
 	Others func() []string // the ids of the other live nodes
-	Voters func() int      // how many nodes vote
+	Voters func() int      // the number of voters
 }
 
 var _ blob.Peers = Blobs{}
 
-// Live are the ids of the live nodes, this one included.
+// Live returns the ids of the live nodes, including this one.
 func (b Blobs) Live() []string { return append(b.Others(), b.Self) }
 
-// VotersMajority is the number of nodes that keep what is committed.
+// VotersMajority returns the number of nodes that store a committed entry.
 func (b Blobs) VotersMajority() int { return b.Voters()/2 + 1 }
 
 // Put copies a blob to a node.
@@ -92,7 +92,7 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 	}
 	defer body.Close()
 	answer, err := b.do(ctx, http.MethodPut, node, pathBlob+key, nil, body)
-	if errors.Is(err, errNoRoom) {
+	if errors.Is(err, errPeerFull) {
 		return fmt.Errorf("%w there: %w", blob.ErrFull, err)
 	}
 	if err != nil {
@@ -104,7 +104,7 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 // Get fetches a blob from a node.
 func (b Blobs) Get(ctx context.Context, node, key string) (io.ReadCloser, error) {
 	body, err := b.Client.Get(ctx, node, pathBlob+key, nil)
-	if errors.Is(err, errAbsent) {
+	if errors.Is(err, errPeerNotFound) {
 		err = blob.ErrNotFound
 	}
 	return body, err

@@ -1,4 +1,5 @@
-// Package peers is how nodes ask each other over the peer port, and how a request finds the leader.
+// Package peers implements requests between nodes over the peer port, and routes requests to the
+// leader.
 package peers
 
 import (
@@ -19,12 +20,13 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Client sends requests to other nodes over the peer port. Nodes are named by id, and their present address is looked up at each dial.
+// Client sends requests to other nodes over the peer port. Nodes are addressed by id, and their
+// current address is looked up on each dial.
 type Client struct {
 	dialer  transport.Dialer
 	lookup  func(id string) (addr string, ok bool)
 	client  *http.Client
-	Patient *http.Transport // for answers that may take long to begin
+	Patient *http.Transport // has no response header timeout
 }
 
 func NewClient(dialer transport.Dialer, lookup func(id string) (string, bool)) *Client {
@@ -65,16 +67,17 @@ func urlOf(id, path string, query url.Values) string {
 	return u.String()
 }
 
-// errPeerRefused is the answer of a node that does not lead.
-var errPeerRefused = errors.New("the node does not lead")
+// errPeerNotLeader is returned when the peer is not the leader.
+var errPeerNotLeader = errors.New("the node does not lead")
 
-// peerError is a refusal that another try would not change.
+// peerError is a refusal that a retry would not change.
 type peerError struct{ text string }
 
 func (e *peerError) Error() string { return e.text }
 
-// Call posts a body and decodes the answer. A peer that does not lead gives errPeerRefused: then nothing was done. After
-// any other error but a peerError the outcome is unknown.
+// Call posts body and decodes the response. It returns errPeerNotLeader if the peer is not the
+// leader, in which case the request had no effect. After any other error except a peerError, the
+// outcome is unknown.
 func (p *Client) Call(ctx context.Context, id, path string, body []byte, answer any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, urlOf(id, path, nil), bytes.NewReader(body))
 	if err != nil {
@@ -90,7 +93,7 @@ func (p *Client) Call(ctx context.Context, id, path string, body []byte, answer 
 	case err != nil:
 		return fmt.Errorf("ask node %s: %w", id, err)
 	case resp.StatusCode == http.StatusMisdirectedRequest:
-		return errPeerRefused
+		return errPeerNotLeader
 	case resp.StatusCode == http.StatusServiceUnavailable:
 		return leader.ErrOverloaded
 	case resp.StatusCode != http.StatusOK:
@@ -99,17 +102,17 @@ func (p *Client) Call(ctx context.Context, id, path string, body []byte, answer 
 	return codec.NewDecoderBytes(data, wire.FrameHandle).Decode(answer)
 }
 
-// Get fetches something; the caller closes it.
+// Get sends a GET request and returns the response body, which the caller must close.
 func (p *Client) Get(ctx context.Context, id, path string, query url.Values) (io.ReadCloser, error) {
 	return p.do(ctx, http.MethodGet, id, path, query, nil)
 }
 
-// Post asks something; the caller closes the answer.
+// Post sends a POST request and returns the response body, which the caller must close.
 func (p *Client) Post(ctx context.Context, id, path string, body []byte) (io.ReadCloser, error) {
 	return p.do(ctx, http.MethodPost, id, path, nil, bytes.NewReader(body))
 }
 
-// Ask posts a question as JSON, and reads the answer of the function Answer.
+// Ask posts question as JSON and decodes the response. The server side is the function Answer.
 func (p *Client) Ask(ctx context.Context, id, path string, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {
@@ -126,7 +129,7 @@ func (p *Client) Ask(ctx context.Context, id, path string, question, answer any)
 	return nil
 }
 
-// JSON fetches a small answer, as the function JSON gives it.
+// JSON fetches and decodes a small JSON response. The server side is the function JSON.
 func (p *Client) JSON(ctx context.Context, id, path string, v any) error {
 	body, err := p.Get(ctx, id, path, nil)
 	if err != nil {
@@ -136,10 +139,10 @@ func (p *Client) JSON(ctx context.Context, id, path string, v any) error {
 	return json.NewDecoder(io.LimitReader(body, 1<<20)).Decode(v)
 }
 
-// errAbsent is a peer's 404, errNoRoom its 507.
+// errPeerNotFound and errPeerFull represent a peer's 404 and 507 responses.
 var (
-	errAbsent = errors.New("not found there")
-	errNoRoom = errors.New("the node has no room")
+	errPeerNotFound = errors.New("not found there")
+	errPeerFull     = errors.New("the node has no room")
 )
 
 func (p *Client) do(ctx context.Context, method, id, path string, query url.Values, body io.Reader) (io.ReadCloser, error) {
@@ -156,11 +159,11 @@ func (p *Client) do(ctx context.Context, method, id, path string, query url.Valu
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusNotFound {
-		return nil, errAbsent
+		return nil, errPeerNotFound
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 	if resp.StatusCode == http.StatusInsufficientStorage {
-		return nil, fmt.Errorf("%w: %s", errNoRoom, bytes.TrimSpace(text))
+		return nil, fmt.Errorf("%w: %s", errPeerFull, bytes.TrimSpace(text))
 	}
 	return nil, fmt.Errorf("ask node %s: it answered %s: %s", id, resp.Status, bytes.TrimSpace(text))
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// The paths at which the leader answers other nodes.
+// Paths that the leader serves to other nodes.
 const (
 	pathRequest   = "/v1/request"    // POST a request
-	pathReadIndex = "/v1/read-index" // POST: its read index
+	pathReadIndex = "/v1/read-index" // POST: returns the leader's read index
 	pathStream    = "/v1/stream"     // WebSocket: the connection of an agent
-	pathGone      = "/v1/gone"       // POST: a supervisor states that nothing of a session is alive; any node takes it
+	pathGone      = "/v1/gone"       // POST: a supervisor reports that no process of a session is alive; any node accepts it
 )
 
-// Leading gives the routes that a node serves as the leader.
-func Leading(local *leader.Coordinator, router *Router, log hclog.Logger) Routes {
+// LeaderRoutes returns the routes that a node serves as the leader.
+func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) Routes {
 	return Routes{
 		"POST " + pathRequest: func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, wire.MaxMessage))
@@ -35,11 +35,11 @@ func Leading(local *leader.Coordinator, router *Router, log hclog.Logger) Routes
 				return
 			}
 			reply, err := local.Decide(r.Context(), q)
-			answer(w, reply, err)
+			writeResult(w, reply, err)
 		},
 		"POST " + pathReadIndex: func(w http.ResponseWriter, r *http.Request) {
 			index, err := local.ReadIndex(r.Context())
-			answer(w, index, err)
+			writeResult(w, index, err)
 		},
 		"GET " + pathStream: func(w http.ResponseWriter, r *http.Request) {
 			if local.Leader() == nil {
@@ -48,13 +48,14 @@ func Leading(local *leader.Coordinator, router *Router, log hclog.Logger) Routes
 			}
 			conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{CompressionMode: websocket.CompressionDisabled})
 			if err != nil {
-				return // Accept has answered
+				return // Accept has written the response
 			}
 			if err := local.ServeConn(r.Context(), wire.NewSocketConn(conn)); err != nil {
 				log.Debug("stream of an agent ended", "error", err)
 			}
 		},
-		// The statement of a supervisor is sent on to the leader: nothing of that session is alive (node/RULES.md 6).
+		// Forward to the leader a supervisor's report that no process of the session is alive
+		// (node/RULES.md 6).
 		"POST " + pathGone: func(w http.ResponseWriter, r *http.Request) {
 			lose := &scheduler.LoseSession{Session: r.FormValue("session"), Reason: "node " + r.FormValue("name") + " died"}
 			if _, err := router.Decide(r.Context(), lose); err != nil {
@@ -64,10 +65,11 @@ func Leading(local *leader.Coordinator, router *Router, log hclog.Logger) Routes
 	}
 }
 
-// GoneWant is how the answer to a supervisor's statement begins.
-const GoneWant = "HTTP/1.1 200"
+// GoneResponsePrefix is the expected start of the response to GoneRequest.
+const GoneResponsePrefix = "HTTP/1.1 200"
 
-// GoneRequest is the statement that a supervisor makes to a node, in the bytes that it writes.
+// GoneRequest returns the raw HTTP request by which a supervisor reports to a node that a session
+// is dead.
 func GoneRequest(node, session, name string) []byte {
 	body := "session=" + session + "&name=" + name
 	return []byte("POST " + pathGone + " HTTP/1.1\r\nHost: " + node + "\r\nConnection: close\r\n" +

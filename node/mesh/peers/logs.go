@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// The paths at which nodes ask each other for log lines and metrics.
+// Paths at which nodes exchange log lines and metrics.
 const (
 	PathLogs        = "/v1/logs" // POST a query of the node's journal
 	PathKeepLogs    = "/v1/keep" // POST lines for the node's journal
@@ -17,7 +17,8 @@ const (
 	PathKeepMetrics = "/v1/keep-metrics"
 )
 
-// ServeLogs gives the routes of a journal: queries, and lines of other nodes that it is to keep.
+// ServeLogs returns the routes of a journal: one for queries, and one for storing lines from other
+// nodes.
 func ServeLogs(m *logs.Journals, query, keep string) Routes {
 	return Routes{
 		"POST " + query: func(w http.ResponseWriter, r *http.Request) {
@@ -30,14 +31,14 @@ func ServeLogs(m *logs.Journals, query, keep string) Routes {
 				http.Error(w, err.Error(), http.StatusInternalServerError)
 				return
 			}
-			_ = json.NewEncoder(w).Encode(page) // a client that is gone asks again
+			_ = json.NewEncoder(w).Encode(page) // a disconnected client retries
 		},
 		"POST " + keep: func(w http.ResponseWriter, r *http.Request) {
 			var b logs.Batch
 			if !decode(w, r, wire.MaxMessage, &b) {
 				return
 			}
-			if err := m.Keep(r.Context(), b); err != nil { // the lines are on the disk before the answer
+			if err := m.Keep(r.Context(), b); err != nil { // the lines are on disk before the response
 				http.Error(w, err.Error(), http.StatusInsufficientStorage)
 			}
 		},

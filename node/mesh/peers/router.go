@@ -17,40 +17,42 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// askTimeout is how long a request of a client may take to find a leader that decides it.
-const askTimeout = 10 * time.Second
+// requestTimeout is how long a client's request may take to reach a leader that decides it.
+const requestTimeout = 10 * time.Second
 
-// leaderless is how long there may be no leader before a request is given up. An election takes well below a second, so by then there is no majority.
-const leaderless = 3 * time.Second
+// leaderlessTimeout is how long a request waits while there is no leader. An election takes well
+// under a second, so after this time there is no majority.
+const leaderlessTimeout = 3 * time.Second
 
-// ErrNoQuorum means that no leader with a majority could be reached in time. The request may have been decided or not. If it is repeated with the same
-// id, it is done once.
+// ErrNoQuorum is returned when no leader with a majority could be reached in time. The request may
+// or may not have been decided. Retrying it with the same id applies it only once.
 var ErrNoQuorum error = apitype.NoQuorum()
 
-// Router sends requests and questions for a read index to the leader, whichever node that is.
+// Router sends requests and read index queries to the current leader.
 type Router struct {
 	Host   leader.RaftHost
 	Local  *leader.Coordinator
 	Client *Client
 	Store  *state.Store
 	Log    hclog.Logger
-	// Lag is the error of a read when this node is behind.
+	// Lag returns the error for a read when this node is behind.
 	Lag func() error
-	// late is an index that this node did not reach in time. Until it does, reads do not wait for it.
+	// late is an index that this node did not reach in time. Until it does, reads do not wait.
 	late atomic.Uint64
-	open sync.WaitGroup // connections that Open gave
+	open sync.WaitGroup // connections returned by Open
 }
 
-// Decide submits a request and waits for the answer. It repeats the request until a leader answers; the scheduler recognises repeats.
+// Decide submits a request and waits for the reply. It retries until a leader responds; the
+// scheduler deduplicates retries.
 func (r *Router) Decide(ctx context.Context, q scheduler.Request) (scheduler.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	body, err := scheduler.EncodeRequest(q)
 	if err != nil {
 		return scheduler.Reply{}, err
 	}
 	var reply scheduler.Reply
-	err = r.untilLed(ctx, func(ctx context.Context, id string, self bool) (err error) {
+	err = r.retryOnLeader(ctx, func(ctx context.Context, id string, self bool) (err error) {
 		reply = scheduler.Reply{}
 		if self {
 			reply, err = r.Local.Decide(ctx, q)
@@ -61,11 +63,12 @@ func (r *Router) Decide(ctx context.Context, q scheduler.Request) (scheduler.Rep
 	return reply, err
 }
 
-// ReadIndex gives an index. A read at that index or later sees everything that was answered before the call.
+// ReadIndex returns an index such that a read at or after it sees everything that was acknowledged
+// before the call.
 func (r *Router) ReadIndex(ctx context.Context) (index uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err = r.untilLed(ctx, func(ctx context.Context, id string, self bool) (err error) {
+	err = r.retryOnLeader(ctx, func(ctx context.Context, id string, self bool) (err error) {
 		if self {
 			index, err = r.Local.ReadIndex(ctx)
 			return err
@@ -75,20 +78,22 @@ func (r *Router) ReadIndex(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// catchUp is how long a read waits for this node to apply what the leader has. An entry takes milliseconds.
-const catchUp = time.Second
+// catchUpTimeout is how long a read waits for this node to catch up with the leader. Applying an
+// entry takes milliseconds.
+const catchUpTimeout = time.Second
 
-// Linear gives a view that contains everything that was answered before the call. It fails soon when this node is behind.
+// Linear returns a view for a linearizable read: it contains everything that was acknowledged
+// before the call. It fails fast if this node is behind.
 func (r *Router) Linear(ctx context.Context) (*state.View, error) {
 	index, err := r.ReadIndex(ctx)
 	if err != nil {
 		return nil, err
 	}
-	patience := catchUp
+	timeout := catchUpTimeout
 	if r.late.Load() > r.Store.Index() {
-		patience = 0
+		timeout = 0
 	}
-	wait, cancel := context.WithTimeout(ctx, patience)
+	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := r.Store.WaitIndex(wait, index); err != nil {
 		if errors.Is(ctx.Err(), context.Canceled) {
@@ -100,24 +105,25 @@ func (r *Router) Linear(ctx context.Context) (*state.View, error) {
 	return r.Store.View(), nil
 }
 
-// untilLed calls try with the id of the leader until it succeeds. It repeats errors that another leader or a later try may not have, and returns the
-// others. A try ends when another node leads, so a leader that hangs does not hold up the caller.
-func (r *Router) untilLed(ctx context.Context, try func(ctx context.Context, id string, self bool) error) error {
+// retryOnLeader calls try with the leader's id until it succeeds. It retries errors that another
+// leader or a later attempt may not produce, and returns all others. An attempt is cancelled when
+// the leader changes, so a hung leader does not block the caller.
+func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context, id string, self bool) error) error {
 	wait := 5 * time.Millisecond
-	led := time.Now()
+	leaderSeenAt := time.Now()
 	for {
 		id, _, self := r.Host.Leader()
-		if id == "" && time.Since(led) > leaderless {
+		if id == "" && time.Since(leaderSeenAt) > leaderlessTimeout {
 			return ErrNoQuorum
 		}
 		if id != "" {
-			led = time.Now()
+			leaderSeenAt = time.Now()
 			attempt, cancel := context.WithCancel(ctx)
 			stop := context.AfterFunc(r.Host.LedBy(id), cancel)
 			err := try(attempt, id, self)
 			stop()
 			cancel()
-			if err == nil || ctx.Err() == nil && final(err, self) {
+			if err == nil || ctx.Err() == nil && isPermanent(err, self) {
 				return err
 			}
 		}
@@ -135,8 +141,8 @@ func (r *Router) untilLed(ctx context.Context, try func(ctx context.Context, id 
 	}
 }
 
-// final tells whether another try would give the same error.
-func final(err error, self bool) bool {
+// isPermanent reports whether a retry would fail with the same error.
+func isPermanent(err error, self bool) bool {
 	var refused *peerError
 	if errors.Is(err, leader.ErrOverloaded) || errors.As(err, &refused) {
 		return true
@@ -144,7 +150,8 @@ func final(err error, self bool) bool {
 	return self && !leader.NoQuorum(err) && !errors.Is(err, consensus.ErrStopped) && !errors.Is(err, context.Canceled)
 }
 
-// Open opens the connection of an agent to the leader, over memory if this node leads.
+// Open opens an agent's connection to the leader. If this node is the leader, the connection is an
+// in-memory pipe.
 func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 	id, _, self := r.Host.Leader()
 	if id == "" {
@@ -155,7 +162,7 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		stop := context.AfterFunc(r.Host.LedBy(id), s.Cut) // a leader that hangs does not end its connections
+		stop := context.AfterFunc(r.Host.LedBy(id), s.Cut) // a hung leader does not close its connections
 		r.open.Go(func() { <-s.Done(); stop() })
 		return s, nil
 	}
@@ -171,5 +178,5 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 	return mine, nil
 }
 
-// Wait returns when all connections that Open gave have ended.
+// Wait blocks until all connections returned by Open have ended.
 func (r *Router) Wait() { r.open.Wait() }

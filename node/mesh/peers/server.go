@@ -15,10 +15,11 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Routes are the handlers by which a part of the node answers other nodes, by patterns of http.ServeMux.
+// Routes maps http.ServeMux patterns to the handlers that a component serves to other nodes.
 type Routes map[string]http.HandlerFunc
 
-// NewServer makes the server for other nodes, with the limits of a port that only nodes use. The mux has checked their certificates.
+// NewServer returns the HTTP server for other nodes, with limits suited to a port that only nodes
+// use. The connection mux has already verified their certificates.
 func NewServer(self string, log hclog.Logger, parts ...Routes) *http.Server {
 	mux := http.NewServeMux()
 	for _, part := range parts {
@@ -26,13 +27,13 @@ func NewServer(self string, log hclog.Logger, parts ...Routes) *http.Server {
 			mux.HandleFunc(pattern, h)
 		}
 	}
-	return &http.Server{Handler: nodesOnly(self, limitBodies(maxUnfinished, bodyPause, panics.Handler(log, mux))),
+	return &http.Server{Handler: nodesOnly(self, limitBodies(maxInFlightBytes, bodyIdleTimeout, panics.Handler(log, mux))),
 		ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: log.StandardLogger(&hclog.StandardLoggerOptions{InferLevels: true, ForceLevel: hclog.Debug})}
 }
 
-// answer sends a result as Client.Call reads it.
-func answer(w http.ResponseWriter, v any, err error) {
+// writeResult writes v or err in the format that Client.Call reads.
+func writeResult(w http.ResponseWriter, v any, err error) {
 	switch {
 	case errors.Is(err, leader.ErrOverloaded):
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -46,11 +47,12 @@ func answer(w http.ResponseWriter, v any, err error) {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
-		_, _ = w.Write(body) // a client that is gone asks again
+		_, _ = w.Write(body) // a disconnected client retries
 	}
 }
 
-// JSON answers with what f gives, as Client.JSON reads it. An error means that another node can answer.
+// JSON returns a handler that responds with the result of f, in the format that Client.JSON reads.
+// An error from f means that another node can serve the request.
 func JSON(f func(*http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		v, err := f(r)
@@ -58,11 +60,11 @@ func JSON(f func(*http.Request) (any, error)) http.HandlerFunc {
 			http.Error(w, err.Error(), http.StatusMisdirectedRequest)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(v) // a client that is gone asks again
+		_ = json.NewEncoder(w).Encode(v) // a disconnected client retries
 	}
 }
 
-// Answer answers the questions of Client.Ask.
+// Answer returns a handler that serves the requests of Client.Ask with f.
 func Answer[Question any](f func(context.Context, Question) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var q Question
@@ -78,13 +80,14 @@ func Answer[Question any](f func(context.Context, Question) (any, error)) http.H
 			http.Error(w, err.Error(), http.StatusConflict)
 			return
 		}
-		_, _ = w.Write(text) // a node that did not get this asks again
+		_, _ = w.Write(text) // a node that misses the response retries
 	}
 }
 
-// decode reads the JSON of a request, and answers if it cannot be read.
-func decode(w http.ResponseWriter, r *http.Request, most int64, v any) bool {
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, most)).Decode(v)
+// decode decodes the JSON body of r into v and reports whether it succeeded. On failure it writes
+// an error response.
+func decode(w http.ResponseWriter, r *http.Request, maxBytes int64, v any) bool {
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBytes)).Decode(v)
 	if err != nil {
 		http.Error(w, err.Error(), bodyStatus(err))
 	}

@@ -22,18 +22,19 @@ import (
 // Offline is the data of a stopped node. It locks the data directory until Close.
 type Offline struct {
 	*consensus.Offline
-	// Contents counts what the state names.
+	// Contents summarizes the state.
 	Contents backup.Info `json:"contents"`
-	// LastEntryAt is when the last entry was decided, in milliseconds since 1970.
+	// LastEntryAt is when the last entry was decided, in Unix milliseconds.
 	LastEntryAt int64 `json:"lastEntryAt"`
-	// Blobs is how many values, files and archived runs the state names, and Missing how many of them have no copy in this directory.
+	// Blobs is the number of values, files and archived runs that the state references. Missing is
+	// how many of them have no copy in this directory.
 	Blobs   int `json:"blobs"`
 	Missing int `json:"missing"`
 
 	dir    string
 	tables *state.Store
 	blobs  *blob.Local
-	keys   []string // of the blobs that are here
+	keys   []string // keys of the locally stored blobs
 }
 
 // Open reads the data directory of a stopped node.
@@ -54,7 +55,7 @@ func Open(ctx context.Context, dir string) (*Offline, error) {
 	return o, nil
 }
 
-// Close lets the node start again.
+// Close unlocks the data directory, so that the node can start again.
 func (o *Offline) Close() {
 	if o.blobs != nil {
 		_ = o.blobs.Close() // nothing was written
@@ -62,10 +63,10 @@ func (o *Offline) Close() {
 	o.Offline.Close()
 }
 
-// findBlobs tells the blobs that are here from those that only other nodes had.
+// findBlobs separates the locally stored blobs from those that only other nodes had.
 func (o *Offline) findBlobs(ctx context.Context) error {
-	refs := maintenance.References{Archived: unlessMissing(archive.NewReader(o.blobs, "").References), Assets: unlessMissing(maintenance.AssetLists(o.blobs))}
-	named, err := refs.Named(ctx, o.tables.View(), nil)
+	refs := maintenance.References{Archived: ignoreNotFound(archive.NewReader(o.blobs, "").References), Assets: ignoreNotFound(maintenance.AssetLists(o.blobs))}
+	named, err := refs.Referenced(ctx, o.tables.View(), nil)
 	if err != nil {
 		return err
 	}
@@ -81,8 +82,9 @@ func (o *Offline) findBlobs(ctx context.Context) error {
 	return nil
 }
 
-// unlessMissing reads nothing if a blob is not here, because it counts as missing itself.
-func unlessMissing[T any](read func(context.Context, string) (T, error)) func(context.Context, string) (T, error) {
+// ignoreNotFound wraps read to ignore blobs that are not stored locally, because such a blob is
+// itself counted as missing.
+func ignoreNotFound[T any](read func(context.Context, string) (T, error)) func(context.Context, string) (T, error) {
 	return func(ctx context.Context, key string) (T, error) {
 		found, err := read(ctx, key)
 		if errors.Is(err, blob.ErrNotFound) {
@@ -92,19 +94,19 @@ func unlessMissing[T any](read func(context.Context, string) (T, error)) func(co
 	}
 }
 
-// Backup writes a backup of the data directory. Blobs that only other nodes had are not in it.
+// Backup writes a backup of the data directory to w. It omits blobs that only other nodes had.
 func (o *Offline) Backup(ctx context.Context, w io.Writer, version string) error {
 	info := o.Contents
 	info.ClusterID, info.Version, info.SavedAt = o.ClusterID, version, time.Now().UnixMilli()
 	all := func(string) bool { return true }
-	return writeBackup(ctx, w, backupParts{info: info, state: o.tables.Freeze(), keys: o.keys, holds: all, open: o.blobs.Open, scratch: o.dir})
+	return writeBackup(ctx, w, backupParts{info: info, state: o.tables.Freeze(), keys: o.keys, includes: all, open: o.blobs.Open, scratch: o.dir})
 }
 
-// Answering returns the ids of the other voting nodes that answer now.
+// Answering returns the ids of the other voters that currently respond.
 func (o *Offline) Answering(ctx context.Context) []string {
 	secrets, err := keys.Settings{DataDir: o.dir, Loopback: true}.Secrets()
 	if err != nil {
-		return nil // no node would answer
+		return nil // no node would respond
 	}
 	dialer, err := secrets.Dialer(transport.TCP())
 	if err != nil {
@@ -113,7 +115,8 @@ func (o *Offline) Answering(ctx context.Context) []string {
 	return o.Offline.Answering(ctx, dialer)
 }
 
-// Recover makes this node the first voter of a successor of its mesh, which is paused. It returns the directory that keeps the old state.
+// Recover makes this node the first voter of a paused successor of its mesh. It returns the
+// directory in which the old state is kept.
 func (o *Offline) Recover() (kept string, err error) {
 	if err := beginSuccessor(o.tables, "the mesh was recovered from another node"); err != nil {
 		return "", err

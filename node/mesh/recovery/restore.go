@@ -16,8 +16,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Restore makes the data directory for the first node of a new mesh, from a backup and those that it builds on, in any order. Each is at a place
-// (backup.Open). The newest one gives the state. The directory must be empty or missing. It appears only when it is complete.
+// Restore creates the data directory for the first node of a new mesh from a backup and its bases,
+// given in any order. Each is a location accepted by backup.Open. The state comes from the newest
+// one. The directory must be empty or not exist, and appears only once it is complete.
 func Restore(ctx context.Context, file string, bases []string, dataDir string) (contents backup.Contents, err error) {
 	dir, err := filepath.Abs(dataDir)
 	if err != nil {
@@ -27,16 +28,16 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 		return contents, fmt.Errorf("%s is not empty: a backup is restored into a directory of its own", dataDir)
 	}
 	work := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)+".restoring")
-	if err := os.RemoveAll(work); err != nil { // of a restore that was killed
+	if err := os.RemoveAll(work); err != nil { // left by a restore that was killed
 		return contents, fmt.Errorf("cannot write beside %s: %w", dataDir, err)
 	}
-	defer os.RemoveAll(work) // renamed by then, unless an error is on its way
-	r := &restoring{ctx: ctx, dir: work, missing: map[string]bool{}}
+	defer os.RemoveAll(work) // already renamed, unless there was an error
+	r := &restorer{ctx: ctx, dir: work, missing: map[string]bool{}}
 	if file, bases, err = r.newestFirst(file, bases); err != nil {
 		return contents, err
 	}
 	if contents, err = r.read(file, backup.Parts{State: r.state, Keys: r.keys, Blob: r.blob}); err == nil {
-		err = r.fromBases(contents, bases)
+		err = r.readBases(contents, bases)
 	}
 	if r.blobs != nil {
 		err = errors.Join(err, r.blobs.Close())
@@ -53,15 +54,15 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 	return contents, logstore.SyncDir(filepath.Dir(dir))
 }
 
-// restoring is a data directory that is being made.
-type restoring struct {
+// restorer builds a data directory from backups.
+type restorer struct {
 	ctx     context.Context
 	dir     string
 	blobs   *blob.Local
-	missing map[string]bool // blobs that the state names and that were not read yet
+	missing map[string]bool // blobs referenced by the state that have not been read yet
 }
 
-func (r *restoring) read(file string, parts backup.Parts) (backup.Contents, error) {
+func (r *restorer) read(file string, parts backup.Parts) (backup.Contents, error) {
 	f, err := backup.Open(r.ctx, file)
 	if err != nil {
 		return backup.Contents{}, err
@@ -74,7 +75,7 @@ func (r *restoring) read(file string, parts backup.Parts) (backup.Contents, erro
 	return contents, err
 }
 
-func (r *restoring) state(_ int64, in io.Reader) error {
+func (r *restorer) state(_ int64, in io.Reader) error {
 	tables := state.New()
 	if err := tables.Restore(in); err != nil {
 		return err
@@ -90,14 +91,14 @@ func (r *restoring) state(_ int64, in io.Reader) error {
 	return err
 }
 
-func (r *restoring) keys(keys []string) error {
+func (r *restorer) keys(keys []string) error {
 	for _, key := range keys {
 		r.missing[key] = true
 	}
 	return nil
 }
 
-func (r *restoring) blob(key string, _ int64, in io.Reader) error {
+func (r *restorer) blob(key string, _ int64, in io.Reader) error {
 	if !r.missing[key] {
 		return nil
 	}
@@ -105,8 +106,9 @@ func (r *restoring) blob(key string, _ int64, in io.Reader) error {
 	return r.blobs.PutKey(r.ctx, key, in)
 }
 
-// newestFirst puts the newest of several backups in front, because its state is restored, in whatever order they were named.
-func (r *restoring) newestFirst(file string, bases []string) (newest string, rest []string, err error) {
+// newestFirst separates the newest backup from the rest, because its state is the one restored,
+// regardless of the order in which the backups were given.
+func (r *restorer) newestFirst(file string, bases []string) (newest string, rest []string, err error) {
 	if len(bases) == 0 {
 		return file, nil, nil
 	}
@@ -124,8 +126,8 @@ func (r *restoring) newestFirst(file string, bases []string) (newest string, res
 	return all[at], append(all[:at:at], all[at+1:]...), nil
 }
 
-// fromBases reads the blobs that the backup leaves out from the backups that it builds on.
-func (r *restoring) fromBases(c backup.Contents, files []string) error {
+// readBases reads the blobs that the backup omits from its base backups.
+func (r *restorer) readBases(c backup.Contents, files []string) error {
 	left := append([]string{}, files...)
 	for base, name := c.Base, c.BaseName; len(r.missing) > 0; {
 		if base == "" {
@@ -154,12 +156,12 @@ func (r *restoring) fromBases(c backup.Contents, files []string) error {
 	return nil
 }
 
-// errEnough ends the reading of a backup whose information was wanted.
-var errEnough = errors.New("enough was read")
+// errStopReading stops reading a backup once its Info has been read.
+var errStopReading = errors.New("enough was read")
 
-func (r *restoring) info(file string) (info backup.Info, err error) {
-	_, err = r.read(file, backup.Parts{Info: func(i backup.Info) error { info = i; return errEnough }})
-	if errors.Is(err, errEnough) {
+func (r *restorer) info(file string) (info backup.Info, err error) {
+	_, err = r.read(file, backup.Parts{Info: func(i backup.Info) error { info = i; return errStopReading }})
+	if errors.Is(err, errStopReading) {
 		err = nil
 	}
 	return info, err

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	// holdAgain is how long before the end of a lease it is renewed.
-	holdAgain = blob.Lease / 4
-	// backupTries is how often a save begins again because blobs were removed meanwhile.
-	backupTries = 3
+	// leaseRenewInterval is how often blob leases are renewed.
+	leaseRenewInterval = blob.Lease / 4
+	// maxBackupAttempts limits how often a save is attempted when blobs are removed concurrently.
+	maxBackupAttempts = 3
 )
 
-// Saver makes backups of a mesh that works.
+// Saver creates backups of a running mesh.
 type Saver struct {
 	Store   *state.Store
 	Router  *peers.Router
@@ -47,8 +47,9 @@ type Blobs interface {
 	Hold(ctx context.Context, keys []string) error
 }
 
-// Save writes the state with everything that was committed before the call, and the blobs that it names, except for those of the base. The mesh works on
-// meanwhile, and removes none of these blobs until they are written.
+// Save writes the state, including everything committed before the call, and the blobs that it
+// references, except those in the base backup. The mesh keeps running, and removes none of these
+// blobs until they are written.
 func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
 	without := map[string]bool{}
 	if q.Without != "" {
@@ -60,14 +61,14 @@ func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) er
 			without[key] = true
 		}
 	}
-	frozen, view, keys, err := s.heldState(ctx)
+	frozen, view, keys, err := s.freezeAndLease(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for clock.Pause(ctx, holdAgain) {
+		for clock.Pause(ctx, leaseRenewInterval) {
 			if err := s.Blobs.Hold(ctx, keys); err != nil && ctx.Err() == nil {
 				s.Log.Warn("blobs of a backup that is being written may go", "error", err)
 			}
@@ -76,20 +77,20 @@ func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) er
 	info := infoOf(view)
 	info.Base, info.BaseName, info.ClusterID, info.Version = q.Base, q.BaseName, s.Cluster(), s.Version
 	keep := func(key string) bool { return !without[key] }
-	return writeBackup(ctx, w, backupParts{info: info, state: frozen, keys: keys, holds: keep, open: s.Blobs.Open, scratch: s.Scratch})
+	return writeBackup(ctx, w, backupParts{info: info, state: frozen, keys: keys, includes: keep, open: s.Blobs.Open, scratch: s.Scratch})
 }
 
 // backupParts are the parts of a backup.
 type backupParts struct {
-	info    backup.Info
-	state   *state.Frozen
-	keys    []string              // of all blobs that the state names
-	holds   func(key string) bool // whether the backup holds a blob itself
-	open    func(ctx context.Context, key string) (io.ReadCloser, int64, error)
-	scratch string // a directory for a temporary file
+	info     backup.Info
+	state    *state.Frozen
+	keys     []string              // all blobs that the state references
+	includes func(key string) bool // reports whether the backup itself contains a blob
+	open     func(ctx context.Context, key string) (io.ReadCloser, int64, error)
+	scratch  string // a directory for a temporary file
 }
 
-// writeBackup writes one. When it returns, it writes nothing more to w.
+// writeBackup writes a backup to w. Nothing is written to w after it returns.
 func writeBackup(ctx context.Context, w io.Writer, p backupParts) error {
 	out, err := backup.NewWriter(w, p.info)
 	if err != nil {
@@ -99,7 +100,7 @@ func writeBackup(ctx context.Context, w io.Writer, p backupParts) error {
 		err = out.Keys(p.keys)
 	}
 	for _, key := range p.keys {
-		if err == nil && p.holds(key) {
+		if err == nil && p.includes(key) {
 			err = writeBlob(ctx, out, key, p.open)
 		}
 	}
@@ -110,8 +111,9 @@ func writeBackup(ctx context.Context, w io.Writer, p backupParts) error {
 	return out.Close()
 }
 
-// heldState is the state as it is now, and the keys of all blobs that it names, which are held.
-func (s *Saver) heldState(ctx context.Context) (*state.Frozen, *state.View, []string, error) {
+// freezeAndLease returns the current state and the keys of all blobs that it references, after
+// leasing those blobs.
+func (s *Saver) freezeAndLease(ctx context.Context) (*state.Frozen, *state.View, []string, error) {
 	for try := 1; ; try++ {
 		if _, err := s.Router.Linear(ctx); err != nil {
 			return nil, nil, nil, err
@@ -123,13 +125,13 @@ func (s *Saver) heldState(ctx context.Context) (*state.Frozen, *state.View, []st
 		if err == nil {
 			err = s.Blobs.Hold(ctx, keys)
 		}
-		if err == nil || try == backupTries || !errors.Is(err, blob.ErrNotFound) {
+		if err == nil || try == maxBackupAttempts || !errors.Is(err, blob.ErrNotFound) {
 			return frozen, view, keys, err
 		}
 	}
 }
 
-// infoOf describes a state.
+// infoOf returns the backup.Info that describes v.
 func infoOf(v *state.View) backup.Info {
 	info := backup.Info{ID: ulid.Make().String(), Index: v.Index(), SavedAt: time.Now().UnixMilli()}
 	for row := range v.Rows() {
@@ -149,14 +151,14 @@ func infoOf(v *state.View) backup.Info {
 	return info
 }
 
-// writeState writes the tables by way of a file, because their size comes first.
+// writeState writes the tables through a temporary file, because their size precedes them.
 func writeState(out *backup.Writer, frozen *state.Frozen, scratch string) error {
 	f, err := os.CreateTemp(scratch, ".backup-*")
 	if err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}
 	defer f.Close()
-	if err := os.Remove(f.Name()); err != nil { // it goes with the last handle
+	if err := os.Remove(f.Name()); err != nil { // freed when the last handle is closed
 		return fmt.Errorf("write the state: %w", err)
 	}
 	size, err := frozen.WriteTo(f)

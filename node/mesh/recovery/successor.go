@@ -8,9 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// beginSuccessor turns the state of a mesh that is gone into that of its successor, before the first node of that starts. The processes of the old nodes
-// count as lost, and their ids never come back. The successor is paused until a person resumes it. Otherwise a backup that is restored only to look at
-// it would run last night's jobs again.
+// beginSuccessor converts the state of a lost mesh into that of its successor, before the
+// successor's first node starts. The sessions of the old nodes are marked as lost, and their ids
+// are never reused. The successor is paused until an operator resumes it; otherwise a backup
+// restored only for inspection would rerun last night's jobs.
 func beginSuccessor(tables *state.Store, reason string) error {
 	view := tables.View()
 	var requests []scheduler.Request

@@ -11,23 +11,23 @@ import (
 	"unicode/utf8"
 )
 
-// formsOf are the ways in which a secret may stand in a text.
+// formsOf returns the forms in which a secret may appear in a string.
 func formsOf(secret string) (forms []string) {
-	parts := append([]string{secret}, strings.Split(secret, "\n")...) // output is kept line by line
+	parts := append([]string{secret}, strings.Split(secret, "\n")...) // output is stored line by line
 	if u, err := url.Parse(secret); err == nil && u.User != nil {
 		if password, ok := u.User.Password(); ok {
-			parts = append(parts, password) // drivers name it alone
+			parts = append(parts, password) // drivers print the password on its own
 		}
 	}
 	for _, part := range parts {
-		if part = strings.Trim(part, "\r"); utf8.RuneCountInString(part) < least {
+		if part = strings.Trim(part, "\r"); utf8.RuneCountInString(part) < minSecretLen {
 			continue
 		}
 		forms = append(forms, part)
 		quoted := quotedForms(part)
 		forms = append(forms, quoted...)
 		for _, q := range quoted {
-			forms = append(forms, inJSON(q)) // JSON in JSON
+			forms = append(forms, escapeJSON(q)) // JSON in JSON
 		}
 		forms = append(forms, hex.EncodeToString([]byte(part)))
 		forms = append(forms, base64Forms(part)...)
@@ -35,34 +35,35 @@ func formsOf(secret string) (forms []string) {
 	return forms
 }
 
-// quotedForms gives a secret as Python, JSON, URLs, HTML and shells quote it.
+// quotedForms returns s as quoted by Python, JSON, URLs, HTML and shells.
 func quotedForms(s string) []string {
 	python := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`).Replace(s)
 	return []string{
-		inJSON(s), ascii(inJSON(s), func(r rune) string { return fmt.Sprintf(`\u%04x`, r) }),
-		python, strings.ReplaceAll(python, `'`, `\'`), ascii(python, func(r rune) string {
+		escapeJSON(s), escapeNonASCII(escapeJSON(s), func(r rune) string { return fmt.Sprintf(`\u%04x`, r) }),
+		python, strings.ReplaceAll(python, `'`, `\'`), escapeNonASCII(python, func(r rune) string {
 			var b strings.Builder
 			for _, c := range []byte(string(r)) {
 				fmt.Fprintf(&b, `\x%02x`, c)
 			}
 			return b.String()
 		}),
-		percent(s, ""), percent(s, "/"), percent(s, "!'()*"), percent(s, ";,/?:@&=+$-_.!~*'()#"), url.QueryEscape(s),
+		percentEncode(s, ""), percentEncode(s, "/"), percentEncode(s, "!'()*"), percentEncode(s, ";,/?:@&=+$-_.!~*'()#"), url.QueryEscape(s),
 		html.EscapeString(s), strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&quot;", "'", "&#x27;").Replace(s),
 		strings.ReplaceAll(s, "'", `'"'"'`), strings.ReplaceAll(s, "'", `'\''`),
 	}
 }
 
-func inJSON(s string) string {
+func escapeJSON(s string) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // a text can always be written
+	_ = e.Encode(s) // encoding a string cannot fail
 	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimSuffix(b.String(), "\n"), `"`), `"`)
 }
 
-// ascii writes all other characters as escape says; those beyond 16 bits as JSON does, in two halves.
-func ascii(s string, escape func(rune) string) string {
+// escapeNonASCII replaces each non-ASCII character of s with the result of escape. For \u escapes,
+// characters beyond 16 bits become surrogate pairs, as in JSON.
+func escapeNonASCII(s string, escape func(rune) string) string {
 	var b strings.Builder
 	for _, r := range s {
 		switch {
@@ -78,8 +79,8 @@ func ascii(s string, escape func(rune) string) string {
 	return b.String()
 }
 
-// percent writes a text as a part of a URL, where the characters of keep stay as they are.
-func percent(s, keep string) string {
+// percentEncode escapes s for use in a URL, leaving the characters in keep unchanged.
+func percentEncode(s, keep string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {
 		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("-_.~"+keep, c) >= 0 {
@@ -91,8 +92,9 @@ func percent(s, keep string) string {
 	return b.String()
 }
 
-// base64Forms gives the part of a secret's base64 that does not depend on the text around it. The secret may begin at any of three places in a group of
-// characters, and its ends share characters with its neighbours.
+// base64Forms returns the parts of a secret's base64 encodings that do not depend on the
+// surrounding bytes. The secret may start at any of three offsets in a group, and its ends share
+// characters with the adjacent bytes.
 func base64Forms(s string) (forms []string) {
 	for before := range 3 {
 		first, last := (before*8+5)/6, (before+len(s))*8/6

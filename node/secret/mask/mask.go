@@ -1,4 +1,5 @@
-// Package mask hides secrets in texts that people read: as they are, quoted, and encoded.
+// Package mask redacts secrets from human-readable text, whether they appear verbatim, quoted or
+// encoded.
 package mask
 
 import (
@@ -10,25 +11,27 @@ import (
 	"unicode/utf8"
 )
 
-// Hidden stands where a secret was.
+// Hidden is the placeholder that replaces a secret.
 const Hidden = "***"
 
-// least is the length, in characters, from which a secret is hidden. Shorter ones occur in ordinary output.
-const least = 8
+// minSecretLen is the minimum length, in characters, of a secret that is masked. Shorter strings
+// occur in ordinary output.
+const minSecretLen = 8
 
-// Masker hides the secrets of one execution. Nil hides nothing and costs nothing. Safe for concurrent use.
+// Masker masks the secrets of one execution. A nil Masker masks nothing and has no overhead. It is
+// safe for concurrent use.
 type Masker struct {
 	secrets  []string
-	forms    []string // of the secrets, the longest first
+	forms    []string // all forms of the secrets, longest first
 	replacer *strings.Replacer
 }
 
-// New makes a masker of secrets; nil if there are none.
+// New returns a Masker for secrets, or nil if there are none.
 func New(secrets ...string) *Masker {
 	all := map[string]bool{}
 	for _, s := range secrets {
 		for _, form := range formsOf(s) {
-			if utf8.RuneCountInString(form) >= least {
+			if utf8.RuneCountInString(form) >= minSecretLen {
 				all[form] = true
 			}
 		}
@@ -47,7 +50,7 @@ func New(secrets ...string) *Masker {
 	return m
 }
 
-// With returns a masker that hides these secrets, too.
+// With returns a Masker that also masks the given secrets.
 func (m *Masker) With(secrets ...string) *Masker {
 	if m == nil {
 		return New(secrets...)
@@ -59,7 +62,7 @@ func (m *Masker) With(secrets ...string) *Masker {
 	return New(append(fresh, m.secrets...)...)
 }
 
-// Secrets gives the secrets that the masker hides.
+// Secrets returns the secrets that m masks.
 func (m *Masker) Secrets() []string {
 	if m == nil {
 		return nil
@@ -67,7 +70,7 @@ func (m *Masker) Secrets() []string {
 	return m.secrets
 }
 
-// Text hides the secrets in a text.
+// Text returns text with its secrets masked.
 func (m *Masker) Text(text string) string {
 	if m == nil {
 		return text
@@ -75,10 +78,11 @@ func (m *Masker) Text(text string) string {
 	return m.replacer.Replace(text)
 }
 
-// Finds tells whether there is a secret in a text.
-func (m *Masker) Finds(text string) bool { return m != nil && m.Text(text) != text }
+// ContainsSecret reports whether text contains a secret.
+func (m *Masker) ContainsSecret(text string) bool { return m != nil && m.Text(text) != text }
 
-// JSON hides the secrets in a JSON text, which stays one: if a secret is a number in it, nothing is left of the value.
+// JSON masks the secrets in a JSON document and keeps it valid: if a secret appears as a number,
+// the whole value is replaced.
 func (m *Masker) JSON(text []byte) []byte {
 	if m == nil {
 		return text
@@ -91,32 +95,36 @@ func (m *Masker) JSON(text []byte) []byte {
 }
 
 const (
-	// long is from how many bytes on a line may be a piece of a longer one: lines without end are cut at 64 KiB.
-	long = 64<<10 - utf8.UTFMax
-	// leastPiece is how many bytes of a secret are hidden at the end of such a piece.
-	leastPiece = 4
+	// splitLineLen is the length in bytes from which a line may be a fragment of a longer one:
+	// unterminated lines are split at 64 KiB.
+	splitLineLen = 64<<10 - utf8.UTFMax
+	// minFragmentLen is the minimum number of bytes of a secret that are masked at the end of such
+	// a fragment.
+	minFragmentLen = 4
 )
 
-// Lines masks output line by line, also where a secret was cut in two with the line that it is in. It serves one goroutine at a time.
+// Lines masks output line by line, including secrets that were split along with a long line. It is
+// not safe for concurrent use.
 type Lines struct {
-	// rests has the possible beginnings of the next piece, by stream, if a secret was cut in two.
-	rests map[int][]string
+	// remainders holds, by stream, the possible prefixes of the next fragment if a secret was
+	// split.
+	remainders map[int][]string
 }
 
-// Text hides the secrets in the next line of a stream.
+// Text masks the secrets in the next line of a stream.
 func (l *Lines) Text(m *Masker, stream int, text string) string {
 	if m == nil {
 		return text
 	}
 	lead := ""
-	for _, rest := range l.rests[stream] {
+	for _, rest := range l.remainders[stream] {
 		if after, found := strings.CutPrefix(text, rest); found {
 			lead, text = Hidden, after
 			break
 		}
 	}
-	delete(l.rests, stream)
-	whole := len(text) < long
+	delete(l.remainders, stream)
+	whole := len(text) < splitLineLen
 	text = m.Text(text)
 	if whole {
 		return lead + text
@@ -125,17 +133,17 @@ func (l *Lines) Text(m *Masker, stream int, text string) string {
 	for _, form := range m.forms {
 		for n := min(len(form)-1, len(text)); n > 0; n-- {
 			if strings.HasSuffix(text, form[:n]) {
-				if l.rests == nil {
-					l.rests = map[int][]string{}
+				if l.remainders == nil {
+					l.remainders = map[int][]string{}
 				}
-				l.rests[stream] = append(l.rests[stream], form[n:])
-				if n >= leastPiece {
+				l.remainders[stream] = append(l.remainders[stream], form[n:])
+				if n >= minFragmentLen {
 					hidden = max(hidden, n)
 				}
 			}
 		}
 	}
-	slices.SortFunc(l.rests[stream], func(a, b string) int { return len(b) - len(a) })
+	slices.SortFunc(l.remainders[stream], func(a, b string) int { return len(b) - len(a) })
 	if hidden > 0 {
 		text = text[:len(text)-hidden] + Hidden
 	}

@@ -33,7 +33,7 @@ func TestFormsOfSecrets(t *testing.T) {
 		}
 	}
 	for _, other := range []string{"", "pa'ss", "postgres://joe@db", "hunter2", "second"} {
-		if m.Finds(other) {
+		if m.ContainsSecret(other) {
 			t.Errorf("%q is hidden", other)
 		}
 	}
@@ -67,18 +67,19 @@ func TestJSONStaysJSON(t *testing.T) {
 	}
 }
 
-// TestLinesThatAreCut: wherever a long line is cut, neither piece has a part of the secret that says anything.
+// TestLinesThatAreCut: wherever a long line is cut, neither piece has a part of the secret that
+// says anything.
 func TestLinesThatAreCut(t *testing.T) {
 	t.Parallel()
 	const secret = "correct-horse-battery"
 	m := New(secret)
 	for n := range len(secret) + 1 {
 		var l Lines
-		first := l.Text(m, 1, strings.Repeat("x", long-n)+secret[:n])
+		first := l.Text(m, 1, strings.Repeat("x", splitLineLen-n)+secret[:n])
 		other := l.Text(m, 2, "another stream")
 		second := l.Text(m, 1, secret[n:]+" and more")
 		got := strings.TrimLeft(first, "x") + "|" + second
-		if shown := strings.NewReplacer(Hidden, "", " and more", "", "|", "").Replace(got); len(shown) >= leastPiece || other != "another stream" {
+		if shown := strings.NewReplacer(Hidden, "", " and more", "", "|", "").Replace(got); len(shown) >= minFragmentLen || other != "another stream" {
 			t.Errorf("cut at %d: %s", n, got)
 		}
 	}

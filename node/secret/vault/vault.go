@@ -1,5 +1,5 @@
-// Package vault encrypts the secrets of workspaces, so that neither the replicated state nor a backup can be read without the
-// secret of the mesh.
+// Package vault encrypts workspace secrets, so that they cannot be read from the replicated state
+// or from a backup without the mesh secret.
 package vault
 
 import (
@@ -30,10 +30,12 @@ type key struct {
 	id   [4]byte
 }
 
-// ErrOtherKey is the error of Open if the value was sealed with another key: the mesh was restored without its old secret.
+// ErrOtherKey is returned by Open if the value was sealed with another key, which means that the
+// mesh was restored without its old secret.
 var ErrOtherKey = errors.New("it was encrypted with the secret of another mesh")
 
-// New makes a vault of keys of 32 bytes each. The first one seals, and all of them open: the others are of earlier secrets of the mesh.
+// New returns a Vault with the given 32-byte keys. The first key seals, and any of them opens; the
+// others derive from earlier mesh secrets.
 func New(keys ...[]byte) (*Vault, error) {
 	v := &Vault{}
 	return v, v.Use(keys...)
@@ -63,16 +65,16 @@ func (v *Vault) Use(keys ...[]byte) error {
 // Seal encrypts the value of a secret.
 func (v *Vault) Seal(workspace, name, value string) []byte {
 	k := (*v.keys.Load())[0]
-	return k.aead.Seal(k.id[:len(k.id):len(k.id)], nil, []byte(value), about(workspace, name))
+	return k.aead.Seal(k.id[:len(k.id):len(k.id)], nil, []byte(value), additionalData(workspace, name))
 }
 
-// Open gives the value that was sealed for this secret.
+// Open decrypts the value that was sealed for the given workspace and name.
 func (v *Vault) Open(workspace, name string, sealed []byte) (string, error) {
 	for _, k := range *v.keys.Load() {
 		if !bytes.HasPrefix(sealed, k.id[:]) {
 			continue
 		}
-		value, err := k.aead.Open(nil, nil, sealed[len(k.id):], about(workspace, name))
+		value, err := k.aead.Open(nil, nil, sealed[len(k.id):], additionalData(workspace, name))
 		if err != nil {
 			return "", errors.New("its encrypted value is damaged")
 		}
@@ -81,12 +83,13 @@ func (v *Vault) Open(workspace, name string, sealed []byte) (string, error) {
 	return "", ErrOtherKey
 }
 
-// Opens tells whether a value was sealed with a key of this vault.
-func (v *Vault) Opens(sealed []byte) bool {
+// CanOpen reports whether a value was sealed with one of v's keys.
+func (v *Vault) CanOpen(sealed []byte) bool {
 	return slices.ContainsFunc(*v.keys.Load(), func(k key) bool { return bytes.HasPrefix(sealed, k.id[:]) })
 }
 
-// Digest gives the same text for equal texts, also after the mesh got another secret. Without the keys, it reveals nothing of them.
+// Digest returns a keyed hash of text that is stable across rotations of the mesh secret. Without
+// the keys, it reveals nothing about text.
 func (v *Vault) Digest(text string) string {
 	keys := *v.keys.Load()
 	h := hmac.New(sha256.New, keys[len(keys)-1].raw)
@@ -94,4 +97,4 @@ func (v *Vault) Digest(text string) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-func about(workspace, name string) []byte { return []byte(workspace + "\x00" + name) }
+func additionalData(workspace, name string) []byte { return []byte(workspace + "\x00" + name) }

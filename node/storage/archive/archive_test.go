@@ -198,7 +198,7 @@ func TestRetentionKeepsTheNewest(t *testing.T) {
 	retain := func(name, workflow string, value int64) {
 		t.Helper()
 		k.do(&scheduler.PutSetting{Name: state.Scoped(name, k.workspace, workflow), Value: value})
-		if err := k.p.retain(k.Context()); err != nil {
+		if err := k.p.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -228,12 +228,12 @@ func TestNothingIsRestoredAfterTheEnd(t *testing.T) {
 	k.p.Close()
 	var told error
 	k.p.Restore("R", func(err error) { told = err })
-	if !errors.Is(told, errOver) {
+	if !errors.Is(told, errTermEnded) {
 		t.Errorf("told %v", told)
 	}
 }
 
-// running gives an execution that session S runs.
+// running returns an execution that session S runs.
 func (k *archiving) running() string {
 	k.Helper()
 	k.do(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})

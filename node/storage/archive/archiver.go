@@ -17,47 +17,51 @@ import (
 )
 
 const (
-	// archiveEvery is how often the leader looks for finished runs.
-	archiveEvery = 5 * time.Second
-	// FileRuns and fileBytes bound an archive file.
-	FileRuns  = 1000
-	fileBytes = 16 << 20
-	// crowd is the number of finished runs, of all workspaces, from which on the Archiver does not wait until a file is full.
-	crowd = 5000
-	// maxLook bounds the finished runs that one round looks at.
-	maxLook = 20_000
-	// requestRuns and requestRows bound a request that removes runs from the tables.
-	requestRuns = 50
-	requestRows = 500
-	// maxKept bounds the results of archived executions that stay in the state for their cache keys, maxKeptValue the size of one.
+	// archiveInterval is how often the leader checks for finished runs.
+	archiveInterval = 5 * time.Second
+	// FileRuns and maxFileBytes limit the size of an archive file.
+	FileRuns     = 1000
+	maxFileBytes = 16 << 20
+	// backlogThreshold is the number of finished runs, across all workspaces, at which the Archiver
+	// stops waiting for a file to fill.
+	backlogThreshold = 5000
+	// maxScannedRuns limits the finished runs that one round examines.
+	maxScannedRuns = 20_000
+	// maxRequestRuns and maxRequestRows limit a request that removes runs from the tables.
+	maxRequestRuns = 50
+	maxRequestRows = 500
+	// maxKept limits the number of archived execution results that stay in the state for their
+	// cache keys. maxKeptValue limits the size of each.
 	maxKept      = 100_000
 	maxKeptValue = 2 << 10
-	// keptInline is the size up to which such a result stays in the state. A larger one becomes a blob.
-	keptInline = 256
+	// maxKeptInline is the maximum size of such a result that is stored inline in the state. A
+	// larger one becomes a blob.
+	maxKeptInline = 256
 )
 
 // Config connects an Archiver to the leader.
 type Config struct {
 	Reader *Reader
 	State  *state.Store
-	// Do submits a request and waits for the answer.
+	// Do submits a request and waits for the reply.
 	Do func(context.Context, scheduler.Request) (scheduler.Reply, error)
-	// LogTime is the present log time in milliseconds, Clock the time since the machine was started.
+	// LogTime returns the current log time in milliseconds. Clock returns the time since the
+	// machine booted.
 	LogTime func() int64
 	Clock   func() time.Duration
 	Logger  hclog.Logger
 }
 
-// Archiver moves finished runs from the tables into archive files, and back when a decision needs one. The leader has one for its
-// term.
+// Archiver moves finished runs from the tables into archive files, and back when a decision needs
+// one. The leader has one for its term.
 type Archiver struct {
 	Config
-	ctx     context.Context  // ends with the term
-	blocked map[string]int64 // runs that had to stay, and the log time of their next check
+	ctx     context.Context  // cancelled when the term ends
+	blocked map[string]int64 // runs that could not be archived, with the log time of their next check
 	restoring
 }
 
-// NewArchiver prepares an Archiver for a term, which ends with ctx.
+// NewArchiver returns an Archiver for a term that ends when ctx is done.
 func NewArchiver(ctx context.Context, cfg Config) *Archiver {
 	return &Archiver{Config: cfg, ctx: ctx, blocked: map[string]int64{},
 		restoring: restoring{waiting: map[string][]func(error){}, restored: map[string]time.Duration{}}}
@@ -66,11 +70,11 @@ func NewArchiver(ctx context.Context, cfg Config) *Archiver {
 // Run archives finished runs until the term ends.
 func (p *Archiver) Run() {
 	retained := p.Clock()
-	for clock.Pause(p.ctx, archiveEvery) {
+	for clock.Pause(p.ctx, archiveInterval) {
 		p.try("items of streams cannot leave the memory now", func() error { return p.mergeItems(p.ctx) })
-		if p.Clock()-retained >= retainEvery {
+		if p.Clock()-retained >= retentionInterval {
 			retained = p.Clock()
-			p.try("the archive cannot be looked through now; all archived runs are kept", func() error { return cmp.Or(p.merge(p.ctx), p.retain(p.ctx)) })
+			p.try("the archive cannot be looked through now; all archived runs are kept", func() error { return cmp.Or(p.merge(p.ctx), p.applyRetention(p.ctx)) })
 		}
 		for more := true; more && p.ctx.Err() == nil; {
 			more = false
@@ -82,7 +86,8 @@ func (p *Archiver) Run() {
 	}
 }
 
-// try does something, and logs a warning if it fails. It contains panics, because the next leader would meet the same runs.
+// try calls do and logs warning if it fails. It recovers from panics, because the next leader would
+// encounter the same runs.
 func (p *Archiver) try(warning string, do func() error) {
 	err := state.Contain(do)
 	if err == nil || p.ctx.Err() != nil {
@@ -96,14 +101,14 @@ func (p *Archiver) try(warning string, do func() error) {
 	p.Logger.Warn(warning, args...)
 }
 
-// Round archives runs of one workspace. more tells whether there may be others.
+// Round archives runs of one workspace. more reports whether there may be more runs to archive.
 func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	v := p.State.View()
-	after := v.Setting(state.SettingArchiveAfter, defaultAfter)
+	after := v.Setting(state.SettingArchiveAfter, defaultArchiveAfter)
 	before := p.LogTime() - after
-	for workspace, runs := range p.finished(v, before, 2*after) {
+	for workspace, runs := range p.readyRuns(v, before, 2*after) {
 		full := len(runs) > FileRuns
-		if runs = p.together(v, runs[:min(len(runs), FileRuns)], before); len(runs) == 0 {
+		if runs = p.packable(v, runs[:min(len(runs), FileRuns)], before); len(runs) == 0 {
 			more = more || full
 			continue
 		}
@@ -113,20 +118,21 @@ func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	return more, nil
 }
 
-// defaultAfter is how many milliseconds finished runs stay in the tables if there is no setting yet.
-const defaultAfter = 5 * 60 * 1000
+// defaultArchiveAfter is how many milliseconds finished runs stay in the tables if there is no
+// setting yet.
+const defaultArchiveAfter = 5 * 60 * 1000
 
 type readyRun struct {
-	id, created string // created in an order
+	id, created string // created is a sort key
 }
 
-// finished finds the runs to archive now, by workspace, the oldest first. Runs of a workspace wait until there are enough for a file, but
-// not longer than patience.
-func (p *Archiver) finished(v *state.View, before, patience int64) map[string][]readyRun {
-	seen, looked := map[string]bool{}, 0
+// readyRuns returns the runs to archive now, by workspace, oldest first. The runs of a workspace
+// wait until there are enough for a file, but no longer than maxWait.
+func (p *Archiver) readyRuns(v *state.View, before, maxWait int64) map[string][]readyRun {
+	seen, scanned := map[string]bool{}, 0
 	waiting, oldest := map[string][]readyRun{}, map[string]int64{}
 	for e := range v.EndedRoots() {
-		if looked++; e.CompletedAt > before || looked > maxLook {
+		if scanned++; e.CompletedAt > before || scanned > maxScannedRuns {
 			break
 		}
 		run := v.Run(e.Run)
@@ -140,7 +146,7 @@ func (p *Archiver) finished(v *state.View, before, patience int64) map[string][]
 		waiting[run.Workspace] = append(waiting[run.Workspace], readyRun{run.ID, ulidOrder(run.CreatedAt) + run.ID})
 	}
 	for workspace, runs := range waiting {
-		if len(runs) < FileRuns && before-oldest[workspace] < patience && len(seen) < crowd {
+		if len(runs) < FileRuns && before-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
 			delete(waiting, workspace)
 		}
 		slices.SortFunc(runs, func(a, b readyRun) int { return strings.Compare(a.created, b.created) })
@@ -153,8 +159,9 @@ func (p *Archiver) finished(v *state.View, before, patience int64) map[string][]
 	return waiting
 }
 
-// together gives the runs that can be archived without the others. It checks the rest again after a while.
-func (p *Archiver) together(v *state.View, runs []readyRun, before int64) (out []readyRun) {
+// packable returns the subset of runs that can be archived without the others. The rest are checked
+// again after recheckDelay.
+func (p *Archiver) packable(v *state.View, runs []readyRun, before int64) (out []readyRun) {
 	together := map[string]bool{}
 	for _, r := range runs {
 		together[r.id] = true
@@ -165,7 +172,7 @@ func (p *Archiver) together(v *state.View, runs []readyRun, before int64) (out [
 			if !scheduler.Packable(v, id, before, together) {
 				delete(together, id)
 				again = true
-				p.blocked[id] = p.LogTime() + lookAgain
+				p.blocked[id] = p.LogTime() + recheckDelay
 			}
 		}
 	}
@@ -177,17 +184,19 @@ func (p *Archiver) together(v *state.View, runs []readyRun, before int64) (out [
 	return out
 }
 
-// lookAgain is the time in milliseconds before a run that had to stay is checked again.
-const lookAgain = 60 * 1000
+// recheckDelay is the time in milliseconds before a run that could not be archived is checked
+// again.
+const recheckDelay = 60 * 1000
 
-// ulidOrder is a time as a text that sorts like the time.
+// ulidOrder encodes a time as a string that sorts chronologically.
 func ulidOrder(ms int64) string {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(max(ms, 0)))
 	return id.String()[:10]
 }
 
-// archive writes the runs of one workspace into a file, stores the file, and removes the runs from the tables. done is false if no run was removed.
+// archive writes the runs of one workspace into a file, stores the file, and removes the runs from
+// the tables. done is false if no run was removed.
 func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string, before int64, runs []readyRun) (done bool, err error) {
 	w := NewWriter(p.Reader.References)
 	request := scheduler.PackRuns{Workspace: workspace, Before: before}
@@ -201,8 +210,8 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 		if err != nil {
 			return false, err
 		}
-		packed, sizes = append(packed, scheduler.PackedRun{ID: r.id, Digest: digest, Kept: p.kept(ctx, v, r.id)}), append(sizes, len(rows))
-		if w.bytes > fileBytes {
+		packed, sizes = append(packed, scheduler.PackedRun{ID: r.id, Digest: digest, Kept: p.cacheableResults(ctx, v, r.id)}), append(sizes, len(rows))
+		if w.bytes > maxFileBytes {
 			break
 		}
 	}
@@ -212,18 +221,18 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 	return p.submit(ctx, request, packed, sizes)
 }
 
-// submit removes runs from the tables, some at a time. Runs that have changed meanwhile stay.
+// submit removes runs from the tables in batches. Runs that have changed in the meantime stay.
 func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packed []scheduler.PackedRun, sizes []int) (done bool, err error) {
-	request.Evict = p.overfull()
+	request.Evict = p.evictCount()
 	for from := 0; from < len(packed); {
 		to, rows := from, 0
-		for to < len(packed) && (to == from || to-from < requestRuns && rows+sizes[to] <= requestRows) {
+		for to < len(packed) && (to == from || to-from < maxRequestRuns && rows+sizes[to] <= maxRequestRows) {
 			rows += sizes[to]
 			to++
 		}
-		some := request
-		some.Runs = packed[from:to]
-		reply, err := p.Do(ctx, &some)
+		batch := request
+		batch.Runs = packed[from:to]
+		reply, err := p.Do(ctx, &batch)
 		if err != nil {
 			return done, err
 		}
@@ -238,14 +247,15 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 	}
 	for _, r := range packed {
 		if row == nil || !row.Has(r.ID) {
-			p.blocked[r.ID] = p.LogTime() + lookAgain
+			p.blocked[r.ID] = p.LogTime() + recheckDelay
 		}
 	}
 	p.Logger.Debug("finished runs were archived", "file", request.File.ID, "runs", left, "of", len(packed), "bytes", request.File.Size)
 	return left > 0, nil
 }
 
-// summarise returns what lists show of a finished run: the final result of its root in its own workspace.
+// summarise returns the Summary of a finished run: the final result of its root in its own
+// workspace.
 func summarise(v *state.View, run *state.Run) Summary {
 	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: CostsOf(v, run.ID), Person: PersonOf(v, run)}
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
@@ -256,14 +266,14 @@ func summarise(v *state.View, run *state.Run) Summary {
 	return s
 }
 
-// kept are the results of a run that later calls may reuse by their cache keys.
-func (p *Archiver) kept(ctx context.Context, v *state.View, run string) (kept []scheduler.KeptValue) {
+// cacheableResults returns the results of a run that later calls may reuse by their cache keys.
+func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (kept []scheduler.KeptValue) {
 	for e := range v.RunExecutions(run, 0) {
-		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.Spoiled(v, e) {
+		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.HasTruncatedStream(v, e) {
 			continue
 		}
 		value := *e.Result.Value
-		if len(value.Data) > keptInline {
+		if len(value.Data) > maxKeptInline {
 			key, size, err := p.Reader.blobs.Put(ctx, bytes.NewReader(value.Data))
 			if err != nil {
 				continue // only a cache entry is lost
@@ -279,11 +289,11 @@ func (p *Archiver) kept(ctx context.Context, v *state.View, run string) (kept []
 	return kept
 }
 
-// overfull is how many kept results are to be evicted now.
-func (p *Archiver) overfull() int {
+// evictCount returns how many kept results to evict now.
+func (p *Archiver) evictCount() int {
 	n := 0
 	for range p.State.View().OldestKept() {
 		n++
 	}
-	return max(0, min(n-maxKept, requestRows))
+	return max(0, min(n-maxKept, maxRequestRows))
 }

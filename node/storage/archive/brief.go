@@ -8,28 +8,31 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Brief is the description of a run in a list, beside its workflow and its state.
+// Brief describes a run in a list, next to its workflow and its state.
 type Brief struct {
-	// Arguments are those of the workflow, in short: `30, "eu"`.
+	// Arguments is a preview of the workflow's arguments, such as `30, "eu"`.
 	Arguments string `json:"arguments,omitempty"`
 	// Error is the first line of the error, or the reason why the run was cancelled or abandoned.
 	Error string `json:"error,omitempty"`
-	// Call is the task in which the error was raised, as in `read("b.csv")`; "" if it was the workflow itself.
+	// Call is the task that raised the error, as in `read("b.csv")`, or "" if it was the workflow
+	// itself.
 	Call string `json:"call,omitempty"`
-	// RerunAt is when a person has last run the workflow of the run again, log time in milliseconds; 0 = never.
+	// RerunAt is the log time in milliseconds at which a user last reran the run's workflow, or 0
+	// if never.
 	RerunAt int64 `json:"rerunAt,omitempty"`
 	// Parent is the run that called the workflow, "" for a run that was started from outside.
 	Parent string `json:"parent,omitempty"`
-	// By names who has started the run, and Schedule the schedule that has; "" for nobody.
+	// By is the user and Schedule the schedule that started the run, or "" if there is none.
 	By       string `json:"by,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
-	// Waited is for how many milliseconds nothing of the run was done (WaitedOf).
+	// Waited is how many milliseconds the run was idle (see WaitedOf).
 	Waited int64 `json:"waited,omitempty"`
-	// Labels of the run.
+	// Labels are the labels of the run.
 	Labels state.Labels `json:"labels,omitempty"`
 }
 
-// BriefOf describes a run. root is the latest attempt of its workflow, and last the execution that has its outcome. Both are nil if there is none.
+// BriefOf returns the Brief of a run. root is the latest attempt of its workflow, and last is the
+// execution that has its outcome. Both are nil if there is no attempt.
 func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
 	b.RerunAt = RerunAt(v, root)
 	if row := v.Run(run); row != nil {
@@ -57,7 +60,8 @@ func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
 	return b
 }
 
-// RerunAt is when a person asked for the attempt, or for the one that it retries; 0 if that was the start of the run.
+// RerunAt returns when a user requested the attempt root, or the attempt that root retries. It
+// returns 0 if that was the start of the run.
 func RerunAt(v *state.View, root *state.Execution) int64 {
 	if first := rerun(v, root); first != nil {
 		return first.CreatedAt
@@ -65,7 +69,7 @@ func RerunAt(v *state.View, root *state.Execution) int64 {
 	return 0
 }
 
-// RerunBy is who that was, "" if it is not known.
+// RerunBy returns who requested the rerun that RerunAt describes, or "" if unknown.
 func RerunBy(v *state.View, root *state.Execution) string {
 	if first := rerun(v, root); first != nil {
 		return Creator(v, first.CreatedBy)
@@ -73,7 +77,7 @@ func RerunBy(v *state.View, root *state.Execution) string {
 	return ""
 }
 
-// rerun is the attempt with which a step was last run again, nil if it never was.
+// rerun returns the attempt with which a step was last rerun, or nil if it never was.
 func rerun(v *state.View, last *state.Execution) *state.Execution {
 	if last == nil || last.Attempt == 1 {
 		return nil

@@ -14,7 +14,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// An archive file holds the rows of finished runs, and a directory from which lists are made without the rows:
+// An archive file holds the rows of finished runs, and a directory from which lists are made
+// without the rows:
 //
 //	"CFXPACK1"
 //	blocks      zstd frames; a block has the sections of some runs, a section the rows of one:
@@ -22,37 +23,42 @@ import (
 //	directory   a zstd frame of JSON, an array of Summary in the order in which the runs were created
 //	footer      offset of the directory (8, LE) | its length (8, LE) | "CFXPACK1"
 //
-// Rows are stored as in log entries, so a run that is restored is byte for byte the one that left, with fields that only newer versions
-// know. Runs are alike, so a block with several of them compresses well, and reading one run takes one block. The directory comes last, so
-// that a file is written in one go.
+// Rows are stored as in log entries, so a run that is restored is byte for byte the one that left,
+// with fields that only newer versions know. Runs are alike, so a block with several of them
+// compresses well, and reading one run takes one block. The directory comes last, so that a file is
+// written in one go.
 const magic = "CFXPACK1"
 
 const (
 	footerSize = 16 + len(magic)
-	// blockSize is about the size of a block before compression. A larger run gets a block of its own.
+	// blockSize is the approximate size of a block before compression. A larger run gets a block of
+	// its own.
 	blockSize = 256 << 10
-	// maxMemory bounds a block or the directory when it is decompressed.
+	// maxMemory limits the decompressed size of a block or of the directory.
 	maxMemory = 1 << 30
 )
 
 var errDamaged = errors.New("the archive file is damaged")
 
-// Summary is the entry of a run in the directory: its description for lists, and where its rows are.
+// Summary is a run's entry in the directory: its description for lists, and the location of its
+// rows.
 type Summary struct {
 	Run       string `json:"run"`
 	Module    string `json:"module"`
 	Target    string `json:"target"`
 	CreatedAt int64  `json:"createdAt"` // log time, milliseconds
-	// CompletedAt and Outcome describe the final result of the root, after all attempts and links. Outcome is the name of a type of results.
+	// CompletedAt and Outcome describe the final result of the root, after all attempts and links.
+	// Outcome is the name of a result type.
 	CompletedAt int64  `json:"completedAt"`
 	Outcome     string `json:"outcome"`
 	Steps       int    `json:"steps"`
-	Brief              // files of older versions have none
+	Brief              // absent in files of older versions
 	Costs       []Cost `json:"costs,omitempty"`  // likewise
 	Person      string `json:"person,omitempty"` // see PersonOf
-	// Digest of the rows (state.RowsDigest).
+	// Digest is the state.RowsDigest of the run's rows.
 	Digest uint64 `json:"digest"`
-	// Block and BlockSize say where its block is in the file; At and Size where it is in the block's content.
+	// Block and BlockSize locate the run's block in the file. At and Size locate the run in the
+	// decompressed block.
 	Block     int64 `json:"block"`
 	BlockSize int64 `json:"blockSize"`
 	At        int   `json:"at"`
@@ -66,11 +72,11 @@ type fileWriter struct {
 	enc     *zstd.Encoder
 	block   []byte
 	runs    []Summary
-	written int // of runs, in blocks that are written
+	written int // number of runs whose blocks have been written
 	err     error
 }
 
-// newFileWriter begins a file. It is complete when Close has returned.
+// newFileWriter starts an archive file. The file is complete once Close has returned.
 func newFileWriter(w io.Writer) *fileWriter {
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	p := &fileWriter{w: w, enc: enc, err: err}
@@ -86,7 +92,7 @@ func (p *fileWriter) write(data []byte) {
 	}
 }
 
-// Add writes a run. It fills in the fields of the summary from Digest on.
+// Add writes a run. It fills in Digest and the subsequent fields of s.
 func (p *fileWriter) Add(s Summary, rows []state.Effect) {
 	s.At, s.Digest = len(p.block), state.RowsDigest(rows)
 	for _, e := range rows {
@@ -114,7 +120,7 @@ func (p *fileWriter) endBlock() {
 	p.written, p.block = len(p.runs), p.block[:0]
 }
 
-// Close writes the rest.
+// Close writes the last block, the directory and the footer.
 func (p *fileWriter) Close() error {
 	p.endBlock()
 	slices.SortStableFunc(p.runs, func(a, b Summary) int {
@@ -145,14 +151,15 @@ func cmpCreated(at int64, id string, otherAt int64, otherID string) int {
 	return strings.Compare(id, otherID)
 }
 
-// file is an archive file that is being read. Several goroutines may use it.
+// file is an archive file opened for reading. It is safe for concurrent use.
 type file struct {
 	r    io.ReaderAt
 	runs []Summary
-	at   map[string]int // in runs
+	at   map[string]int // index into runs
 }
 
-// openFile reads the directory of a file of the given size. Damage to the directory or to rows is an error when they are read.
+// openFile reads the directory of a file of the given size. Corruption of the directory or of rows
+// is reported when they are read.
 func openFile(r io.ReaderAt, size int64) (*file, error) {
 	footer := make([]byte, footerSize)
 	if size < int64(footerSize+len(magic)) {
@@ -165,7 +172,7 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 	if string(footer[16:]) != magic || at > uint64(size) || n > uint64(size) || at+n != uint64(size)-uint64(footerSize) {
 		return nil, fmt.Errorf("%w: it does not end as an archive file does", errDamaged)
 	}
-	directory, err := frame(r, int64(at), int64(n))
+	directory, err := readFrame(r, int64(at), int64(n))
 	if err != nil {
 		return nil, err
 	}
@@ -182,8 +189,8 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 	return p, nil
 }
 
-// frame reads and decompresses a part of the file.
-func frame(r io.ReaderAt, at, size int64) ([]byte, error) {
+// readFrame reads and decompresses a zstd frame of the file.
+func readFrame(r io.ReaderAt, at, size int64) ([]byte, error) {
 	packed := make([]byte, size)
 	if _, err := r.ReadAt(packed, at); err != nil {
 		return nil, fmt.Errorf("read the archive file: %w", err)
@@ -200,7 +207,7 @@ func frame(r io.ReaderAt, at, size int64) ([]byte, error) {
 	return content, nil
 }
 
-// Runs are the runs in the file, the oldest first. The caller must not change them.
+// Runs returns the runs in the file, oldest first. The caller must not modify them.
 func (p *file) Runs() []Summary { return p.runs }
 
 // Rows returns the rows of a run. ok is false if the run is not in the file.
@@ -210,7 +217,7 @@ func (p *file) Rows(run string) (rows []state.Effect, s Summary, ok bool, err er
 		return nil, Summary{}, false, nil
 	}
 	s = p.runs[i]
-	block, err := frame(p.r, s.Block, s.BlockSize)
+	block, err := readFrame(p.r, s.Block, s.BlockSize)
 	if err != nil {
 		return nil, s, true, err
 	}
@@ -218,14 +225,15 @@ func (p *file) Rows(run string) (rows []state.Effect, s Summary, ok bool, err er
 	return rows, s, true, err
 }
 
-// All walks the runs with their rows, and reads each block once. It ends at the first error.
+// All returns an iterator over the runs and their rows that reads each block once. It stops at the
+// first error and stores it in *err.
 func (p *file) All(err *error) func(yield func(Summary, []state.Effect) bool) {
 	return func(yield func(Summary, []state.Effect) bool) {
 		var block []byte
 		at := int64(-1)
 		for _, s := range p.runs {
 			if s.Block != at {
-				if block, *err = frame(p.r, s.Block, s.BlockSize); *err != nil {
+				if block, *err = readFrame(p.r, s.Block, s.BlockSize); *err != nil {
 					return
 				}
 				at = s.Block
@@ -238,7 +246,7 @@ func (p *file) All(err *error) func(yield func(Summary, []state.Effect) bool) {
 	}
 }
 
-// rows are those of the run, of its block.
+// rows decodes the run's rows from its block.
 func (s *Summary) rows(block []byte) (rows []state.Effect, err error) {
 	if s.At < 0 || s.Size < 0 || s.At > len(block) || s.Size > len(block)-s.At {
 		return nil, fmt.Errorf("%w: run %s lies outside its block", errDamaged, s.Run)

@@ -15,27 +15,29 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// An index file has what a search looks at of the runs in an archive file. Each node makes its own, so they can be deleted at any time:
+// An index file has what a search looks at of the runs in an archive file. Each node makes its own,
+// so they can be deleted at any time:
 //
 //	id of the run | " " | outcome | "\n" | Words | "\x00"
 //
-// A search reads them from one end to the other. That takes less than a tenth of a second for 100,000 runs, and no memory afterwards.
+// A search reads them from one end to the other. That takes less than a tenth of a second for
+// 100,000 runs, and no memory afterwards.
 const indexFormat = ".index4"
 
-// matching gives the runs of an archive file that have the outcomes and the words of a query.
+// matching returns the runs of an archive file that match the outcomes and search terms of q.
 func (p *Reader) matching(ctx context.Context, v *state.View, at *state.Pack, q *Query) (map[string]bool, error) {
 	index, err := p.index(ctx, v, at.BlobKey)
 	if err != nil {
 		return nil, err
 	}
 	found := map[string]bool{}
-	if !has(index, q.Search) { // most files have none of a rare word
+	if !containsAll(index, q.Search) { // a rare term is absent from most files
 		return found, nil
 	}
 	for record := range bytes.SplitSeq(index, []byte{0}) {
 		head := max(bytes.IndexByte(record, '\n'), 0)
 		run, outcome, _ := strings.Cut(string(record[:head]), " ")
-		if (len(q.Outcomes) == 0 || slices.Contains(q.Outcomes, outcome)) && has(record[head:], q.Search) {
+		if (len(q.Outcomes) == 0 || slices.Contains(q.Outcomes, outcome)) && containsAll(record[head:], q.Search) {
 			found[run] = true
 		}
 	}
@@ -43,7 +45,7 @@ func (p *Reader) matching(ctx context.Context, v *state.View, at *state.Pack, q 
 	return found, nil
 }
 
-// index reads an index file, and makes it if there is none.
+// index returns the contents of an index file, and builds it if it does not exist.
 func (p *Reader) index(ctx context.Context, v *state.View, key string) ([]byte, error) {
 	path := filepath.Join(p.indexes, key+indexFormat)
 	index, err := os.ReadFile(path)
@@ -60,19 +62,20 @@ func (p *Reader) index(ctx context.Context, v *state.View, key string) ([]byte, 
 		if bad != nil {
 			return nil, bad
 		}
-		index = append(index, s.Run+" "+s.Outcome+"\n"+strings.ReplaceAll(Words(v, run, s.Run), "\x00", "")+"\x00"...)
+		index = append(index, s.Run+" "+s.Outcome+"\n"+strings.ReplaceAll(SearchText(v, run, s.Run), "\x00", "")+"\x00"...)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
 	if err == nil && p.indexes != "" {
-		p.keep(path, index)
+		p.saveIndex(path, index)
 	}
 	return index, err
 }
 
-// keep writes an index file, whole or not at all: a search believes what it reads there. If that fails, the next search makes it again.
-func (p *Reader) keep(path string, index []byte) {
+// saveIndex writes an index file atomically, because searches trust its contents. If that fails,
+// the next search rebuilds the index.
+func (p *Reader) saveIndex(path string, index []byte) {
 	next, err := os.CreateTemp(p.indexes, "new-*")
 	if err != nil {
 		return
@@ -83,17 +86,18 @@ func (p *Reader) keep(path string, index []byte) {
 	}
 }
 
-// indexEvery is how often a node looks for archive files without an index.
-const indexEvery = 30 * time.Second
+// indexInterval is how often a node checks for archive files without an index.
+const indexInterval = 30 * time.Second
 
-// Index makes the index files, and removes those of archive files that are gone, until ctx ends. read gives the tables as the mesh has them: a node that has
-// just been started knows of no archive file.
+// Index builds index files, and removes those of deleted archive files, until ctx is done. read
+// must return the mesh's current tables, because the local tables of a node that has just started
+// list no archive files.
 func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.View, error)) error {
 	if err := os.MkdirAll(p.indexes, 0o700); err != nil {
 		return fmt.Errorf("the index of archived runs cannot be kept: %w", err)
 	}
-	for tick := time.NewTicker(indexEvery); ; {
-		short, cancel := context.WithTimeout(ctx, indexEvery)
+	for tick := time.NewTicker(indexInterval); ; {
+		short, cancel := context.WithTimeout(ctx, indexInterval)
 		v, err := read(short)
 		cancel()
 		if err == nil { // otherwise there is no majority now
@@ -117,7 +121,7 @@ func (p *Reader) update(ctx context.Context, v *state.View) {
 		name := at.BlobKey + indexFormat
 		wanted[name] = true
 		if _, err := os.Stat(filepath.Join(p.indexes, name)); errors.Is(err, fs.ErrNotExist) {
-			_, _ = p.index(ctx, v, at.BlobKey) // what cannot be read now is tried again
+			_, _ = p.index(ctx, v, at.BlobKey) // failures are retried later
 		}
 		if ctx.Err() != nil {
 			return

@@ -18,7 +18,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// A search finds archived runs by what they were given and by why they failed, and runs in the tables by the same words.
+// A search finds archived runs by what they were given and by why they failed, and runs in the
+// tables by the same words.
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	k := newArchiving(t)
@@ -45,7 +46,7 @@ func TestSearch(t *testing.T) {
 				got = append(got, of[r.Run])
 			}
 			for run := range k.store.View().RunsByWorkspace(k.workspace, 0, "") {
-				if Found(Words(k.store.View(), k.store.View(), run.ID), search) {
+				if MatchesSearch(SearchText(k.store.View(), k.store.View(), run.ID), search) {
 					got = append(got, of[run.ID])
 				}
 			}
@@ -77,7 +78,7 @@ func TestSearch(t *testing.T) {
 		t.Errorf("%d index files after a start", len(entries))
 	}
 	k.do(&scheduler.PutSetting{Name: state.Scoped(state.SettingKeepRuns, k.workspace, ""), Value: 0})
-	if err := k.p.retain(t.Context()); err != nil {
+	if err := k.p.applyRetention(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	k.p.Reader.update(t.Context(), k.store.View())
@@ -103,7 +104,8 @@ func TestWordsOfASearch(t *testing.T) {
 	}
 }
 
-// Searches that come at the same time make the same index file. Whoever reads it meanwhile finds all of it.
+// Searches that come at the same time make the same index file. Whoever reads it meanwhile finds
+// all of it.
 func TestIndexFilesAreWhole(t *testing.T) {
 	t.Parallel()
 	p := NewReader(nil, t.TempDir())
@@ -112,7 +114,7 @@ func TestIndexFilesAreWhole(t *testing.T) {
 	for range 4 {
 		writers.Go(func() {
 			for range 5 {
-				p.keep(path, index)
+				p.saveIndex(path, index)
 			}
 		})
 	}

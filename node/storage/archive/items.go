@@ -26,7 +26,7 @@ import (
 // So a reader that wants some items reads one block, and a file is written in one go.
 const blockItems = 256
 
-// itemWriter writes a file of items.
+// itemWriter writes a file of stream items.
 type itemWriter struct {
 	file      bytes.Buffer
 	enc       *zstd.Encoder
@@ -75,10 +75,11 @@ func (w *itemWriter) close() (*bytes.Buffer, error) {
 	return &w.file, nil
 }
 
-// Items gives the items of a stream from the given one on, as many as one read returns; none if there are none yet.
+// Items returns the items of a stream starting at item, as many as one read yields. It returns none
+// if there are none yet.
 func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, item int64) ([]state.Value, error) {
 	for c := range v.Chunks(id, item) {
-		if c.Next() <= item || c.First > item { // later ones come first while the run leaves the tables and is read from its archive, too
+		if c.Next() <= item || c.First > item { // later chunks come first while the run is leaving the tables and is also read from its archive
 			continue
 		}
 		if c.BlobKey == "" {
@@ -106,7 +107,7 @@ func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, it
 	return nil, nil
 }
 
-// readItems reads the block that has an item, from the item on.
+// readItems reads the block that contains item, and returns its items starting at that one.
 func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]state.Value, error) {
 	footer, end := make([]byte, 8), size-8
 	if _, err := f.ReadAt(footer, end); err != nil {
@@ -133,7 +134,7 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 	if from < 0 || from >= to || to > at {
 		return nil, errDamaged
 	}
-	row, err := frame(f, from, to-from)
+	row, err := readFrame(f, from, to-from)
 	if err != nil {
 		return nil, err
 	}
@@ -147,12 +148,14 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 	return nil, errDamaged
 }
 
-// mergeItems moves the items of long streams out of the tables, so that an endless stream takes one row for many of them. A stream whose items cannot be
-// read does not hold up the others. If there is much to move, mergeItems ends after a while, because the Archiver has other work, too.
+// mergeItems moves the items of long streams out of the tables, so that an endless stream needs
+// only one row for many items. A stream whose items cannot be read does not block the others. If
+// there is a lot to move, mergeItems returns after archiveInterval, because the Archiver has other
+// work too.
 func (p *Archiver) mergeItems(ctx context.Context) error {
 	failed := map[string]error{} // by stream
 	began := p.Clock()
-	for again := true; again && ctx.Err() == nil && p.Clock()-began < archiveEvery; {
+	for again := true; again && ctx.Err() == nil && p.Clock()-began < archiveInterval; {
 		again = false
 		v := p.State.View()
 		for last := range v.FullChunks() {
@@ -170,7 +173,7 @@ func (p *Archiver) mergeItems(ctx context.Context) error {
 	return errors.Join(slices.Collect(maps.Values(failed))...)
 }
 
-// mergeChunks moves the items of some neighbours, of which the last is given, into one blob.
+// mergeChunks moves the items of several adjacent chunks, ending with last, into one blob.
 func (p *Archiver) mergeChunks(ctx context.Context, v *state.View, last *state.Chunk) error {
 	id, _ := state.ParseStreamID(last.Stream)
 	r := &scheduler.MergeChunks{Stream: last.Stream, First: last.First, Next: last.Next()}

@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestAnEndlessStreamTakesFewRows: single items leave the tables, in the end 64 times 64 of them for one row, and all are read as before.
+// TestAnEndlessStreamTakesFewRows: single items leave the tables, in the end 64 times 64 of them
+// for one row, and all are read as before.
 func TestAnEndlessStreamTakesFewRows(t *testing.T) {
 	t.Parallel()
 	k := newArchiving(t)
@@ -63,7 +64,8 @@ func TestAnEndlessStreamTakesFewRows(t *testing.T) {
 	}
 }
 
-// TestMergingPassesOver: what cannot be merged now neither ends the leader nor holds up other streams.
+// TestMergingPassesOver: what cannot be merged now neither ends the leader nor holds up other
+// streams.
 func TestMergingPassesOver(t *testing.T) {
 	t.Parallel()
 	k := newArchiving(t)
@@ -99,7 +101,8 @@ func TestMergingPassesOver(t *testing.T) {
 	}
 }
 
-// TestMergingEnds: streams that are written as fast as they are merged do not keep the archiver from its other work.
+// TestMergingEnds: streams that are written as fast as they are merged do not keep the archiver
+// from its other work.
 func TestMergingEnds(t *testing.T) {
 	t.Parallel()
 	k := newArchiving(t)
@@ -149,7 +152,8 @@ func TestDamagedItems(t *testing.T) {
 	}
 }
 
-// TestItemsOfARunThatIsJustBeingArchived: the tables have lost the first items, and the archive has all.
+// TestItemsOfARunThatIsJustBeingArchived: the tables have lost the first items, and the archive has
+// all.
 func TestItemsOfARunThatIsJustBeingArchived(t *testing.T) {
 	t.Parallel()
 	rows := func(from int64) (rows []state.Effect) {

@@ -12,28 +12,29 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxLists is the number of files whose lists of runs stay in memory. It is enough for 100,000 runs and more: about 40 MB.
+// maxLists is the number of files whose run lists are cached. It covers more than 100,000 runs, in
+// about 40 MB.
 const maxLists = 128
 
-// Query asks for archived runs of a workspace.
+// Query selects archived runs of a workspace.
 type Query struct {
 	Workspace string
-	// Module and Target name the workflow. If Module is empty, the query is for the workflows of all modules with that name, and if both are empty, for
-	// all workflows.
+	// Module and Target name the workflow. An empty Module matches the workflows named Target in
+	// all modules. If both are empty, all workflows match.
 	Module, Target string
-	// Before and BeforeID restrict the query to runs that were created before. 0 stands for all.
+	// Before and BeforeID restrict the query to runs created earlier. Zero means no restriction.
 	Before   int64
 	BeforeID string
-	// Since restricts the query to runs that were created then or later.
+	// Since restricts the query to runs created at or after that time.
 	Since int64
-	// Outcomes are names of types of results. If there are none, the query is for all runs.
+	// Outcomes are names of result types. If it is empty, all runs match.
 	Outcomes []string
-	// Search has words that the runs must have: see ParseSearch.
+	// Search holds terms that the runs must contain. See ParseSearch.
 	Search []string
 	Limit  int
 }
 
-// Run is an archived run as lists show it.
+// Run is an archived run as it appears in lists.
 type Run struct {
 	Run, Module, Target    string
 	CreatedAt, CompletedAt int64
@@ -45,14 +46,14 @@ type Run struct {
 	Person string
 }
 
-// List returns archived runs, the newest first.
+// List returns the archived runs that match q, newest first.
 func (p *Reader) List(ctx context.Context, v *state.View, q Query) (out []Run, err error) {
 	newer := func(a, b Run) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.Run, a.Run))
 	}
 	for at, runs := range p.files(ctx, v, q, &err) {
 		if len(out) >= q.Limit && at.Last < out[q.Limit-1].CreatedAt {
-			break // the others are older still
+			break // the remaining files are even older
 		}
 		before := len(out)
 		for i := range runs {
@@ -68,7 +69,8 @@ func (p *Reader) List(ctx context.Context, v *state.View, q Query) (out []Run, e
 	return out, err
 }
 
-// Each walks the archived runs of a query, whatever its limit. It starts with the newest file and, within each file, with the newest run.
+// Each returns an iterator over the archived runs that match q, ignoring q.Limit. It starts with
+// the newest file and, within each file, with the newest run.
 func (p *Reader) Each(ctx context.Context, v *state.View, q Query) iter.Seq2[*Run, error] {
 	return func(yield func(*Run, error) bool) {
 		var err error
@@ -85,14 +87,15 @@ func (p *Reader) Each(ctx context.Context, v *state.View, q Query) iter.Seq2[*Ru
 	}
 }
 
-// files walks the files that may have runs of a query, with all runs that are to be read from them. It ends at the first error.
+// files returns an iterator over the files that may contain runs matching q, each with its
+// candidate runs. It stops at the first error and stores it in *err.
 func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) iter.Seq2[*state.Pack, []Run] {
 	return func(yield func(*state.Pack, []Run) bool) {
 		for at := range v.PacksOf(q.Workspace) {
 			if at.Last < q.Since {
-				return // the others are older still
+				return // the remaining files are even older
 			}
-			if at.Runs == "" || q.Before > 0 && at.First > q.Before || !q.among(at.Targets) {
+			if at.Runs == "" || q.Before > 0 && at.First > q.Before || !q.mayMatch(at.Targets) {
 				continue
 			}
 			if *err = ctx.Err(); *err != nil {
@@ -111,7 +114,7 @@ func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) 
 			if runs, *err = p.list(ctx, at.BlobKey); *err != nil {
 				return
 			}
-			if at.Count() < len(runs) || found != nil { // the others were removed or restored, or are not asked for
+			if at.Count() < len(runs) || found != nil { // the other runs were removed or restored, or do not match
 				runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return found != nil && !found[r.Run] || !at.Has(r.Run) })
 			}
 			if !yield(at, runs) {
@@ -121,8 +124,9 @@ func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) 
 	}
 }
 
-// among tells whether a file with runs of these workflows can have runs of the query. No workflows stand for too many to list.
-func (q *Query) among(workflows []string) bool {
+// mayMatch reports whether a file with runs of the given workflows can contain runs that match q.
+// An empty list means that the file has too many workflows to list.
+func (q *Query) mayMatch(workflows []string) bool {
 	return q.Target == "" || len(workflows) == 0 || slices.ContainsFunc(workflows, func(name string) bool {
 		module, target, _ := strings.Cut(name, "/")
 		return target == q.Target && (q.Module == "" || module == q.Module)
@@ -135,7 +139,7 @@ func (q *Query) matches(r *Run) bool {
 		(len(q.Outcomes) == 0 || slices.Contains(q.Outcomes, r.Outcome))
 }
 
-// list reads the runs that are in a file, without their rows.
+// list returns the runs in a file, without their rows.
 func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 	if runs, ok := p.lists.Get(key); ok {
 		return runs.([]Run), nil
@@ -157,23 +161,23 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	runs, same := make([]Run, 0, len(reader.runs)), map[string]string{}
-	once := func(text string) string { // most runs have the same workflow and the same outcome
-		if known, ok := same[text]; ok {
+	runs, interned := make([]Run, 0, len(reader.runs)), map[string]string{}
+	intern := func(text string) string { // most runs have the same workflow and the same outcome
+		if known, ok := interned[text]; ok {
 			return known
 		}
-		same[text] = text
+		interned[text] = text
 		return text
 	}
 	for _, s := range reader.Runs() {
 		b := s.Brief
-		b.Arguments, b.Error, b.By, b.Schedule = once(b.Arguments), once(b.Error), once(b.By), once(b.Schedule)
+		b.Arguments, b.Error, b.By, b.Schedule = intern(b.Arguments), intern(b.Error), intern(b.By), intern(b.Schedule)
 		for i := range s.Costs {
 			c := &s.Costs[i]
-			c.Task, c.Node = once(c.Task), once(c.Node)
+			c.Task, c.Node = intern(c.Task), intern(c.Node)
 		}
-		runs = append(runs, Run{Run: s.Run, Module: once(s.Module), Target: once(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
-			Outcome: once(s.Outcome), Steps: s.Steps, Brief: b, Costs: s.Costs, Person: once(s.Person)})
+		runs = append(runs, Run{Run: s.Run, Module: intern(s.Module), Target: intern(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
+			Outcome: intern(s.Outcome), Steps: s.Steps, Brief: b, Costs: s.Costs, Person: intern(s.Person)})
 	}
 	p.lists.Add(key, runs)
 	return runs, nil

@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// A file with fewer than mergeRuns runs is small. From mergeFrom small neighbours on, they are merged, at most mergeMost at once.
-	mergeRuns = FileRuns / 4
-	mergeFrom = 4
-	mergeMost = 16
-	// mergeIDs bounds the bytes of the ids of the runs that a file has or had. A file with more is not merged any further, because its row
-	// must fit into a log entry.
-	mergeIDs = 16 << 10
+	// A file with fewer than smallFileRuns runs is small. Adjacent small files are merged once
+	// there are minMergeFiles of them, at most maxMergeFiles at a time.
+	smallFileRuns = FileRuns / 4
+	minMergeFiles = 4
+	maxMergeFiles = 16
+	// maxMergeIDBytes limits the size of the ids of a file's current and removed runs. A file that
+	// exceeds it is not merged further, because its row must fit in a log entry.
+	maxMergeIDBytes = 16 << 10
 )
 
-// merge replaces small archive files by larger ones.
+// merge replaces small archive files with larger ones.
 func (p *Archiver) merge(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
@@ -28,18 +29,18 @@ func (p *Archiver) merge(ctx context.Context) error {
 		seen[at.Workspace] = true
 		var small []*state.Pack
 		for at := range v.PacksOf(at.Workspace) {
-			if at.Count() >= mergeRuns || at.Size > fileBytes/4 || len(at.Runs)+len(at.Removed) > mergeIDs {
-				if len(small) >= mergeFrom {
+			if at.Count() >= smallFileRuns || at.Size > maxFileBytes/4 || len(at.Runs)+len(at.Removed) > maxMergeIDBytes {
+				if len(small) >= minMergeFiles {
 					break
 				}
 				small = nil
 				continue
 			}
-			if small = append(small, at); len(small) == mergeMost {
+			if small = append(small, at); len(small) == maxMergeFiles {
 				break
 			}
 		}
-		if len(small) >= mergeFrom {
+		if len(small) >= minMergeFiles {
 			if err := p.mergeFiles(ctx, v, small); err != nil {
 				return err
 			}
@@ -73,7 +74,7 @@ func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, from []*state.
 	}
 	reply, err := p.Do(ctx, request)
 	if err == nil && reply.Err != nil {
-		p.Logger.Debug("archive files were not merged", "reason", reply.Err) // they have changed meanwhile
+		p.Logger.Debug("archive files were not merged", "reason", reply.Err) // they changed in the meantime
 	}
 	return err
 }

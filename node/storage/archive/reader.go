@@ -16,29 +16,31 @@ import (
 	lru "github.com/hashicorp/golang-lru"
 )
 
-// Blobs keeps the archive files.
+// Blobs stores the archive files.
 type Blobs interface {
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)
-	// Path gives the file of a blob on this node's disk, fetched if necessary.
+	// Path returns the path of a blob on this node's disk, fetching the blob if necessary.
 	Path(ctx context.Context, key string) (string, error)
 }
 
 // Reader reads archived runs. Every node has one.
 type Reader struct {
 	blobs   Blobs
-	indexes string // the directory of the index files, "" = they are not kept
+	indexes string // directory of the index files; "" if they are not saved
 
-	// lists has the runs of the files that were listed lately, as []Run by the key of the file.
+	// lists caches the runs of recently listed files, as []Run by file key.
 	lists *lru.Cache
-	// runs has the runs that were read lately, as *archivedRun by file and run: a stream is read in many parts.
+	// runs caches recently read runs, as *archivedRun by file and run, because a stream is read in
+	// many parts.
 	runs *lru.Cache
 
 	mu     sync.Mutex   // guards the rest
-	recent []recentFile // the one that was read last comes last
+	recent []recentFile // most recently read last
 	bytes  int
 }
 
-// NewReader returns a Reader of archive files in a store of blobs. Its index files are kept in a directory, "" = nowhere.
+// NewReader returns a Reader of the archive files in blobs. It saves index files in the directory
+// indexes, or not at all if indexes is "".
 func NewReader(blobs Blobs, indexes string) *Reader {
 	lists, _ := lru.New(maxLists) // it fails only for sizes below 1
 	runs, _ := lru.New(maxRuns)
@@ -51,10 +53,11 @@ type recentFile struct {
 	reader *file
 }
 
-// maxRecent bounds the bytes of archive files that stay in memory, because people look at runs of the same time one after the other.
-const maxRecent = 32 << 20
+// maxRecentBytes limits the total size of cached archive files. They are cached because users tend
+// to view runs from the same period in succession.
+const maxRecentBytes = 32 << 20
 
-// maxRuns is how many archived runs stay in memory.
+// maxRuns is the number of archived runs that are cached.
 const maxRuns = 4
 
 // open reads an archive file.
@@ -82,14 +85,14 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.recent, p.bytes = append(p.recent, recentFile{key, len(data), reader}), p.bytes+len(data)
-	for p.bytes > maxRecent && len(p.recent) > 1 {
+	for p.bytes > maxRecentBytes && len(p.recent) > 1 {
 		p.bytes -= p.recent[0].size
 		p.recent = slices.Delete(p.recent, 0, 1)
 	}
 	return reader, nil
 }
 
-// References reads a list of blobs to which rows refer that have left the tables.
+// References reads a stored list of the blobs referenced by rows that have left the tables.
 func (p *Reader) References(ctx context.Context, key string) (keys []string, err error) {
 	path, err := p.blobs.Path(ctx, key)
 	if err != nil {
@@ -116,7 +119,7 @@ type archivedRun struct {
 	view      *state.View // of the rows
 }
 
-// errNotArchived: the run is in the tables, or nowhere.
+// errNotArchived means that the run is in the tables or does not exist.
 var errNotArchived = errors.New("the run is not archived")
 
 func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archivedRun, error) {
@@ -148,7 +151,8 @@ func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archived
 	return found, nil
 }
 
-// WithRun gives a view that has the rows of a run, also if it is archived. Unlike Beside, it adds nothing that the run mentions.
+// WithRun returns a view that contains the rows of a run, even if it is archived. Unlike Beside, it
+// does not add the runs that the run mentions.
 func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	r, err := p.read(ctx, v, run)
 	if errors.Is(err, errNotArchived) {
@@ -160,7 +164,8 @@ func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state
 	return v.Beside(r.view), nil
 }
 
-// withLinked reads an archived run and the archived runs that its results link to, directly or not. Linked runs come first.
+// withLinked reads an archived run and the archived runs that its results link to, directly or not.
+// Linked runs come first.
 func (p *Reader) withLinked(ctx context.Context, v *state.View, run string) (out []*archivedRun, err error) {
 	seen := map[string]bool{}
 	var add func(run string) error
@@ -189,11 +194,12 @@ func (p *Reader) withLinked(ctx context.Context, v *state.View, run string) (out
 	return out, add(run)
 }
 
-// maxBeside bounds the further runs that are read for one document, only to show their names.
+// maxBeside limits the additional runs that are read for one document only to show their names.
 const maxBeside = 50
 
-// Beside adds to a view the archived runs that the document of a run needs: the run itself, the runs that its results link to, and, for
-// their names, other runs that it mentions. It returns v itself if nothing is missing.
+// Beside returns v extended with the archived runs that a run's document needs: the run itself, the
+// runs that its results link to, and, for their names, other runs that it mentions. It returns v
+// itself if nothing is missing.
 func (p *Reader) Beside(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	if v.AnyPacks() == nil {
 		return v, nil
@@ -225,7 +231,7 @@ func (p *Reader) Beside(ctx context.Context, v *state.View, run string) (*state.
 			continue
 		}
 		left--
-		if r, err := p.read(ctx, v, id); err == nil { // only names are missing otherwise
+		if r, err := p.read(ctx, v, id); err == nil { // on failure, only names are missing
 			add(r)
 		}
 	}
@@ -239,7 +245,8 @@ func (p *Reader) Beside(ctx context.Context, v *state.View, run string) (*state.
 	return v.Beside(other), nil
 }
 
-// mentioned are the runs that a run's document names: its caller, runs that its results link to, and runs that it waited for.
+// mentioned returns an iterator over the runs that a run's document names: its caller, runs that
+// its results link to, and runs that it waited for.
 func mentioned(v *state.View, run string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		row := v.Run(run)

@@ -12,38 +12,38 @@ import (
 )
 
 const (
-	// restoreBytes is about how many bytes of rows return to the tables with one request.
+	// restoreBytes is the approximate size of the rows that one request restores to the tables.
 	restoreBytes = 256 << 10
-	// restoreFor is how long restoring a run may take.
-	restoreFor = time.Minute
-	// restoreAgain is the pause before the state is read again.
-	restoreAgain = 5 * time.Millisecond
-	// keepRestored is how long a restored run stays in the tables at least.
+	// restoreTimeout limits how long restoring a run may take.
+	restoreTimeout = time.Minute
+	// restoreRetryDelay is the delay before the state is read again.
+	restoreRetryDelay = 5 * time.Millisecond
+	// keepRestored is the minimum time that a restored run stays in the tables.
 	keepRestored = time.Minute
 )
 
-// restoring are the runs that are being restored, and those that were lately.
+// restoring tracks the runs that are being restored or were restored recently.
 type restoring struct {
 	work sync.WaitGroup
 
 	mu      sync.Mutex // guards the rest
-	over    bool       // the term has ended: nothing begins any more
+	closed  bool       // the term has ended, so no new restore starts
 	waiting map[string][]func(error)
-	// restored are the runs that were restored, and when. They are not archived again at once: the request that needed one has yet to be
-	// decided.
+	// restored records when runs were restored. They are not archived again immediately, because
+	// the request that needed them has yet to be decided.
 	restored map[string]time.Duration
 }
 
-// errOver is the error of Restore after the end of the term.
-var errOver = errors.New("this node no longer leads")
+// errTermEnded is the error that Restore reports after the term has ended.
+var errTermEnded = errors.New("this node no longer leads")
 
-// Restore returns an archived run to the tables, and then calls then.
+// Restore moves an archived run back into the tables, and calls then with the result.
 func (p *Archiver) Restore(run string, then func(error)) {
 	b := &p.restoring
 	b.mu.Lock()
-	if b.over {
+	if b.closed {
 		b.mu.Unlock()
-		then(errOver)
+		then(errTermEnded)
 		return
 	}
 	defer b.mu.Unlock()
@@ -63,17 +63,17 @@ func (p *Archiver) Restore(run string, then func(error)) {
 	})
 }
 
-// Close waits until no run is being restored any more. The term must have ended.
+// Close waits for all restores to finish. The term must have ended.
 func (p *Archiver) Close() {
 	p.restoring.mu.Lock()
-	p.over = true
+	p.closed = true
 	p.restoring.mu.Unlock()
 	p.work.Wait()
 }
 
-// restore returns an archived run to the tables, and those that its results link to.
+// restore moves an archived run, and the runs that its results link to, back into the tables.
 func (p *Archiver) restore(run string) error {
-	ctx, cancel := context.WithTimeout(p.ctx, restoreFor)
+	ctx, cancel := context.WithTimeout(p.ctx, restoreTimeout)
 	defer cancel()
 	for {
 		runs, err := p.Reader.withLinked(ctx, p.State.View(), run)
@@ -81,7 +81,7 @@ func (p *Archiver) restore(run string) error {
 			return err
 		}
 		if len(runs) == 0 {
-			return nil // the run is in the tables, or nowhere
+			return nil // the run is in the tables or does not exist
 		}
 		p.restoring.mu.Lock()
 		for _, r := range runs {
@@ -93,30 +93,32 @@ func (p *Archiver) restore(run string) error {
 			if err != nil {
 				return err
 			}
-			if reply.Err != nil { // something has changed: look again
+			if reply.Err != nil { // the state has changed, so read it again
 				p.Logger.Debug("a run cannot be restored yet", "run", run, "reason", reply.Err)
 				break
 			}
 		}
-		if !clock.Pause(ctx, restoreAgain) {
+		if !clock.Pause(ctx, restoreRetryDelay) {
 			return ctx.Err()
 		}
 	}
 }
 
-// restoreRequests makes the requests that restore runs, in their order. Small runs share a request, a large one is sent in parts.
+// restoreRequests returns the requests that restore runs, in order. Small runs share a request, and
+// a large one is split across several.
 func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
 	bytes := restoreBytes + 1
 	for _, r := range runs {
-		// The scheduler compares the rows as this version writes them. The version that has archived them may have known other fields, and so had another order.
-		_, digest, _ := state.EncodeRun(r.view, r.run) // they were decoded a moment ago
+		// The scheduler compares the rows as this version encodes them. The version that archived
+		// them may have had other fields, and therefore another order.
+		_, digest, _ := state.EncodeRun(r.view, r.run) // the rows were just decoded
 		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: digest}
 		size, from := 0, 0
 		for i, row := range r.rows {
 			if size += row.Size(); size > restoreBytes && i > from {
-				some := part
-				some.Rows, some.More = r.rows[from:i], true
-				out = append(out, &scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{some}})
+				chunk := part
+				chunk.Rows, chunk.More = r.rows[from:i], true
+				out = append(out, &scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{chunk}})
 				size, from, bytes = row.Size(), i, restoreBytes+1
 			}
 		}
@@ -129,7 +131,7 @@ func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
 	return out
 }
 
-// justRestored tells whether a run was restored a moment ago.
+// justRestored reports whether a run was restored within the last keepRestored.
 func (p *Archiver) justRestored(run string) bool {
 	p.restoring.mu.Lock()
 	defer p.restoring.mu.Unlock()

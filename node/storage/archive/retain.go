@@ -9,23 +9,24 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// These bound the archived runs that are kept if there is no setting: the milliseconds since a run ended, and for each workspace the number of runs and
-// the bytes of their files.
+// Default retention limits for archived runs: the milliseconds since a run ended and, per
+// workspace, the number of runs and the bytes of their files.
 const (
 	DefaultKeepAge   = 90 * 24 * 60 * 60 * 1000
 	DefaultKeepRuns  = 1_000_000
 	DefaultKeepBytes = 20 << 30
 )
 
-// retainEvery is how often the leader looks for archived runs that need not be kept any longer.
-const retainEvery = 30 * time.Second
+// retentionInterval is how often the leader checks for expired archived runs.
+const retentionInterval = 30 * time.Second
 
-// forgetAtOnce is how many runs one request forgets.
-const forgetAtOnce = 2000
+// forgetRunsBatchSize is the maximum number of runs in one ForgetRuns request.
+const forgetRunsBatchSize = 2000
 
-// retain removes the runs that the settings of retention do not keep: those that ended too long ago, and the oldest ones if there are too
-// many or their files are too large. Their ids stay known, so that they are not given again.
-func (p *Archiver) retain(ctx context.Context) error {
+// applyRetention removes the runs that the retention settings do not keep: those that ended too
+// long ago, and the oldest ones if there are too many or their files are too large. Their ids are
+// remembered, so that they are not reused.
+func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
 	for pack := range v.Packs() {
@@ -33,32 +34,32 @@ func (p *Archiver) retain(ctx context.Context) error {
 			continue
 		}
 		seen[pack.Workspace] = true
-		if err := p.retainIn(ctx, v, pack.Workspace); err != nil {
+		if err := p.applyRetentionIn(ctx, v, pack.Workspace); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *Archiver) retainIn(ctx context.Context, v *state.View, workspace string) error {
+func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspace string) error {
 	packs := slices.Collect(v.PacksOf(workspace))
 	keepRuns := v.ScopedSetting(state.SettingKeepRuns, workspace, "", DefaultKeepRuns)
 	keepBytes := v.ScopedSetting(state.SettingKeepBytes, workspace, "", DefaultKeepBytes)
 	var runs, bytes int64
-	counts := map[string]int64{} // of workflows with a bound of their own
-	for _, pack := range packs { // the newest first
+	counts := map[string]int64{} // by workflow, for those with their own limit
+	for _, pack := range packs { // newest first
 		if pack.Runs == "" {
 			continue
 		}
 		bytes += pack.Size
 		left := keepRuns - runs
 		runs += int64(pack.Count())
-		gone, err := p.beyond(ctx, v, pack, left, bytes > keepBytes, counts)
+		gone, err := p.expiredRuns(ctx, v, pack, left, bytes > keepBytes, counts)
 		if err != nil {
 			return err
 		}
-		for some := range slices.Chunk(gone, forgetAtOnce) {
-			reply, err := p.Do(ctx, &scheduler.ForgetRuns{Pack: pack.ID, Runs: some})
+		for batch := range slices.Chunk(gone, forgetRunsBatchSize) {
+			reply, err := p.Do(ctx, &scheduler.ForgetRuns{Pack: pack.ID, Runs: batch})
 			if err != nil {
 				return err
 			}
@@ -73,13 +74,14 @@ func (p *Archiver) retainIn(ctx context.Context, v *state.View, workspace string
 	return nil
 }
 
-// beyond lists the runs of a file that are not kept: all but the newest `left`, those that ended too long ago, or all if the newer files
-// are large enough. It reads the file only if it has to.
-func (p *Archiver) beyond(ctx context.Context, v *state.View, pack *state.Pack, left int64, all bool, counts map[string]int64) (gone []string, err error) {
+// expiredRuns returns the runs of a file that are not retained: those after the newest left runs,
+// those that ended too long ago, or all of them if the newer files have used up the size limit. It
+// reads the file only if necessary.
+func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, left int64, all bool, counts map[string]int64) (gone []string, err error) {
 	if all || left <= 0 {
 		return slices.Collect(pack.List()), nil
 	}
-	if !p.looked(v, pack, left) {
+	if !p.needsScan(v, pack, left) {
 		return nil, nil
 	}
 	reader, err := p.Reader.open(ctx, pack.BlobKey)
@@ -102,8 +104,9 @@ func (p *Archiver) beyond(ctx context.Context, v *state.View, pack *state.Pack, 
 	return gone, nil
 }
 
-// looked tells whether a file has to be read: it may have too many runs or too old ones, or a workflow has a setting of its own.
-func (p *Archiver) looked(v *state.View, pack *state.Pack, left int64) bool {
+// needsScan reports whether a file has to be read, because it may contain excess or expired runs,
+// or because a workflow has its own setting.
+func (p *Archiver) needsScan(v *state.View, pack *state.Pack, left int64) bool {
 	if int64(pack.Count()) > left {
 		return true
 	}

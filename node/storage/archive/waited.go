@@ -8,11 +8,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// span is a time, milliseconds.
+// span is a time interval in milliseconds.
 type span struct{ from, to int64 }
 
-// WaitedOf is for how many milliseconds nothing of a run was done since its start, or since its workflow was run again: its time had not come, no node
-// took it, or it waited for a person. Of a run that goes on, it is the time before its workflow began.
+// WaitedOf returns how many milliseconds a run was idle since it started or its workflow was rerun:
+// it was not due yet, no node accepted it, or it waited for user input. For a run in progress, it
+// returns the time before its workflow began.
 func WaitedOf(v *state.View, run *state.Run, start int64, last *state.Execution) int64 {
 	var root []span
 	simple := run.Inputs == 0
@@ -27,14 +28,15 @@ func WaitedOf(v *state.View, run *state.Run, start int64, last *state.Execution)
 		return 0
 	case last == nil || last.Result == nil:
 		return root[0].from - start
-	case !simple: // other steps may have gone on while the workflow itself was suspended, or waited for a person
-		root = busy(v, run, start, last.CompletedAt)
+	case !simple: // other steps may have run while the workflow itself was suspended or waited for user input
+		root = busySpans(v, run, start, last.CompletedAt)
 	}
-	return last.CompletedAt - start - together(root, start, last.CompletedAt)
+	return last.CompletedAt - start - coveredTime(root, start, last.CompletedAt)
 }
 
-// busy are the times in which steps of a run worked. One that calls others or asks a person does not while a question is open.
-func busy(v *state.View, run *state.Run, start, end int64) (out []span) {
+// busySpans returns the intervals in which steps of a run were working. A step that calls others or
+// requests user input does not count as working while an input request is open.
+func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 	var open []span
 	for in := range v.RunInputs(run.ID) {
 		until := end
@@ -43,7 +45,7 @@ func busy(v *state.View, run *state.Run, start, end int64) (out []span) {
 		}
 		open = append(open, span{in.CreatedAt, until})
 	}
-	open = joined(open)
+	open = mergeSpans(open)
 	for e := range v.RunExecutions(run.ID, 0) {
 		work := span{e.AssignedAt, end}
 		if last := scheduler.Last(v, e.ID()); e.Result != nil {
@@ -54,7 +56,7 @@ func busy(v *state.View, run *state.Run, start, end int64) (out []span) {
 		if work.from == 0 || work.to <= start {
 			continue
 		}
-		if waits(v, e.ID()) {
+		if mayWait(v, e.ID()) {
 			first, _ := slices.BinarySearchFunc(open, work.from+1, func(q span, at int64) int { return cmp.Compare(q.to, at) })
 			for _, q := range open[first:] {
 				if q.from >= work.to {
@@ -69,8 +71,9 @@ func busy(v *state.View, run *state.Run, start, end int64) (out []span) {
 	return out
 }
 
-// joined gives the same times in order, without those that overlap: a run may have thousands of questions, and as many steps that ask them.
-func joined(spans []span) (out []span) {
+// mergeSpans sorts spans and merges those that overlap. A run may have thousands of input requests,
+// and as many steps that make them.
+func mergeSpans(spans []span) (out []span) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	for _, s := range spans {
 		if n := len(out); n > 0 && s.from <= out[n-1].to {
@@ -82,8 +85,8 @@ func joined(spans []span) (out []span) {
 	return out
 }
 
-// waits tells whether an execution has called others, or has asked a person.
-func waits(v *state.View, e state.ExecutionID) bool {
+// mayWait reports whether an execution has called other tasks or requested user input.
+func mayWait(v *state.View, e state.ExecutionID) bool {
 	for range v.Children(e) {
 		return true
 	}
@@ -93,8 +96,8 @@ func waits(v *state.View, e state.ExecutionID) bool {
 	return false
 }
 
-// together is how much of a time the spans cover.
-func together(spans []span, from, to int64) (sum int64) {
+// coveredTime returns how much of the interval [from, to] the spans cover.
+func coveredTime(spans []span, from, to int64) (sum int64) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	for _, s := range spans {
 		if s.from = max(s.from, from); s.to > s.from {

@@ -21,7 +21,7 @@ func TestTogetherCountsEachMomentOnce(t *testing.T) {
 				taken[at] = true
 			}
 		}
-		if got := together(spans, 10, 40); got != int64(len(taken)) {
+		if got := coveredTime(spans, 10, 40); got != int64(len(taken)) {
 			t.Fatalf("%v: %d, not %d", spans, got, len(taken))
 		}
 	}

@@ -12,26 +12,27 @@ import (
 )
 
 const (
-	// mostArguments and mostErrors bound what a search looks at of a run, in bytes.
-	mostArguments, mostErrors = 8 << 10, 4 << 10
-	// mostSteps is of how many steps a search knows the errors and the nodes.
-	mostSteps = 10_000
-	// digest is how much of the digest of a module's files people see.
-	digest = 7
+	// maxArgumentBytes and maxErrorBytes limit how much of a run is searchable.
+	maxArgumentBytes, maxErrorBytes = 8 << 10, 4 << 10
+	// maxIndexedSteps limits the number of steps whose errors and nodes are searchable.
+	maxIndexedSteps = 10_000
+	// shortDigestLen is the displayed length of the digest of a module's files.
+	shortDigestLen = 7
 )
 
-// Words is what a search looks at of a run: lines in small letters. Some are facts, such as `by:ann`.
-func Words(names, v *state.View, run string) string {
+// SearchText returns the searchable text of a run, as lowercase lines. Some lines are qualifiers,
+// such as `by:ann`.
+func SearchText(names, v *state.View, run string) string {
 	row := v.Run(run)
 	if row == nil {
 		return ""
 	}
-	w := words{seen: map[string]bool{}}
+	w := searchTextBuilder{seen: map[string]bool{}}
 	w.line(run)
 	w.line(row.Module + "/" + row.Target)
 	if name := Creator(names, row.CreatedBy); name != "" {
 		w.line("by:" + name)
-		if person, _, found := strings.Cut(name, "@"); found { // of an address, the name alone is enough
+		if person, _, found := strings.Cut(name, "@"); found { // the local part of an email address also matches
 			w.line("by:" + person)
 		}
 	}
@@ -42,9 +43,9 @@ func Words(names, v *state.View, run string) string {
 		w.line("label:" + name + "=" + value)
 		w.line("label:" + name)
 	}
-	left := mostArguments
+	left := maxArgumentBytes
 	for step := range v.Steps(run) {
-		if left -= w.line(preview.Words(step.Arguments, left)); left <= 0 {
+		if left -= w.line(preview.SearchText(step.Arguments, left)); left <= 0 {
 			break
 		}
 	}
@@ -54,7 +55,7 @@ func Words(names, v *state.View, run string) string {
 	}
 	steps, errors, code := 0, 0, ""
 	for e := range v.RunExecutions(run, 0) {
-		if steps++; steps > mostSteps {
+		if steps++; steps > maxIndexedSteps {
 			break
 		}
 		if e.Node != "" && !w.seen[e.Node] {
@@ -68,11 +69,11 @@ func Words(names, v *state.View, run string) string {
 				w.line(fmt.Sprintf("version:%s@%d", by.Name, version.Number))
 			}
 		}
-		if e.Code == "" && len(e.Files) >= digest && !w.seen[e.Files] {
+		if e.Code == "" && len(e.Files) >= shortDigestLen && !w.seen[e.Files] {
 			w.seen[e.Files] = true
-			w.line("version:" + e.Files[:digest])
+			w.line("version:" + e.Files[:shortDigestLen])
 		}
-		if e.Result == nil || errors > mostErrors {
+		if e.Result == nil || errors > maxErrorBytes {
 			continue
 		}
 		text := e.Result.Reason
@@ -84,16 +85,16 @@ func Words(names, v *state.View, run string) string {
 	return w.String()
 }
 
-// words writes each line once.
-type words struct {
+// searchTextBuilder accumulates lines, skipping duplicates.
+type searchTextBuilder struct {
 	strings.Builder
 	seen map[string]bool
 }
 
-func (w *words) line(text string) (size int) {
+func (w *searchTextBuilder) line(text string) (size int) {
 	text = strings.ToLower(strings.Join(strings.Fields(text), " "))
-	if len(text) > mostArguments {
-		text = text[:mostArguments]
+	if len(text) > maxArgumentBytes {
+		text = text[:maxArgumentBytes]
 	}
 	if text == "" || w.seen[text] {
 		return 0
@@ -103,7 +104,7 @@ func (w *words) line(text string) (size int) {
 	return len(text)
 }
 
-// Creator names who has made something, "" for clients without a token.
+// Creator returns the display name of the creator by, or "" for a client without a token.
 func Creator(v *state.View, by string) string {
 	if user, ok := scheduler.UserOf(by); ok {
 		return user
@@ -121,17 +122,19 @@ func nodeName(v *state.View, id string) string {
 	return id
 }
 
-// facts are the keys of words that stand for a whole line, with an example each. Any other word may stand anywhere in a line.
-var facts = map[string]string{"by": "ann", "node": "alpha", "schedule": "nightly", "label": "customer=4711", "version": "12"}
+// qualifiers maps the keys of search terms that must match a whole line to an example value. Any
+// other term may match anywhere in a line.
+var qualifiers = map[string]string{"by": "ann", "node": "alpha", "schedule": "nightly", "label": "customer=4711", "version": "12"}
 
-// ParseSearch reads words as people type them: `4711 "no store" by:ann`. A run has to have all of them.
+// ParseSearch parses search terms as users type them, such as `4711 "no store" by:ann`. A run must
+// match all of them.
 func ParseSearch(text string) (search []string, err error) {
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		word, rest, _ := strings.Cut(text, " ")
 		key, example := "", ""
-		for fact, sample := range facts {
-			if value, found := strings.CutPrefix(text, fact+":"); found {
-				key, example, text = fact+":", sample, value
+		for qualifier, sample := range qualifiers {
+			if value, found := strings.CutPrefix(text, qualifier+":"); found {
+				key, example, text = qualifier+":", sample, value
 				if name, value, found := strings.Cut(text, `="`); found && !strings.ContainsAny(name, `" `) { // customer="Joe Doe" is "customer=Joe Doe"
 					text = `"` + name + "=" + value
 				}
@@ -157,10 +160,12 @@ func ParseSearch(text string) (search []string, err error) {
 	return search, nil
 }
 
-// Found tells whether the Words of a run have all that a search asks for.
-func Found(words string, search []string) bool { return has([]byte("\n"+words), search) }
+// MatchesSearch reports whether the SearchText of a run contains all terms of search.
+func MatchesSearch(words string, search []string) bool {
+	return containsAll([]byte("\n"+words), search)
+}
 
-func has(text []byte, search []string) bool {
+func containsAll(text []byte, search []string) bool {
 	for _, word := range search {
 		if !bytes.Contains(text, []byte(word)) {
 			return false

@@ -14,10 +14,10 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// maxTargets bounds the workflows that the row of an archive file lists.
+// maxTargets limits the number of workflows listed in the row of an archive file.
 const maxTargets = 64
 
-// Writer makes an archive file, and the fields of its row.
+// Writer builds an archive file and the fields of its row.
 type Writer struct {
 	file    bytes.Buffer
 	writer  *fileWriter
@@ -27,7 +27,7 @@ type Writer struct {
 	bytes   int // of rows
 }
 
-// NewWriter begins an archive file. lists is Reader.References.
+// NewWriter starts an archive file. lists is Reader.References.
 func NewWriter(lists func(ctx context.Context, key string) ([]string, error)) *Writer {
 	w := &Writer{refs: references{lists, map[string]bool{}}, targets: map[string]bool{},
 		row: scheduler.PackFile{ID: "P" + ulid.MustNew(ulid.Now(), rand.Reader).String()}}
@@ -56,7 +56,7 @@ func (w *Writer) Add(ctx context.Context, s Summary, rows []state.Effect) error 
 	return nil
 }
 
-// Store stores the file as a blob, and the list of the blobs to which its runs refer as another one.
+// Store stores the file as one blob, and the list of blobs that its runs reference as another.
 func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, error) {
 	if err := w.writer.Close(); err != nil {
 		return w.row, err
@@ -71,13 +71,13 @@ func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, er
 	return w.row, err
 }
 
-// references are the blobs that rows refer to, which leave the tables.
+// references collects the blobs referenced by rows that are leaving the tables.
 type references struct {
 	lists func(ctx context.Context, key string) ([]string, error)
 	keys  map[string]bool
 }
 
-// add takes keys over, and those in a list that store has written.
+// add adds keys, and the keys in list, which is a blob written by store.
 func (r references) add(ctx context.Context, keys iter.Seq[string], list string) error {
 	for key := range keys {
 		r.keys[key] = true
@@ -92,7 +92,8 @@ func (r references) add(ctx context.Context, keys iter.Seq[string], list string)
 	return err
 }
 
-// store writes them as a blob: 32 bytes each, sorted. Its key is "" when there are none.
+// store writes the keys as a blob, sorted and 32 bytes each, and returns the blob's key, or "" if
+// there are no keys.
 func (r references) store(ctx context.Context, blobs Blobs) (key string, err error) {
 	if len(r.keys) == 0 {
 		return "", nil

@@ -1,4 +1,4 @@
-// Package asset is the list of the files that make an asset, as it is kept in a blob.
+// Package asset defines the list of files that make up an asset, as stored in a blob.
 package asset
 
 import (
@@ -11,30 +11,30 @@ import (
 	"strings"
 )
 
-// Bounds of an asset.
+// Limits of an asset.
 const (
 	MaxEntries = 100_000
-	// MaxList is the largest size of the list of an asset, in bytes.
+	// MaxList is the maximum size of an asset's list, in bytes.
 	MaxList     = 64 << 20
 	maxPath     = 1 << 10
 	maxName     = 1 << 10
 	maxMetadata = 4 << 10
 )
 
-// List is an asset: a name, which may be missing, and files by their paths. Lists that say the same are encoded alike.
+// List is an asset: an optional name, and files by path. Equal lists have identical encodings.
 type List struct {
 	Name    *string          `json:"name"`
 	Entries map[string]Entry `json:"entries"`
 }
 
-// Entry is a file. In JSON it is an array: [key of the blob, size, metadata].
+// Entry is a file of an asset. Its JSON form is the array [blob key, size, metadata].
 type Entry struct {
 	BlobKey  string
 	Size     int64 // bytes
 	Metadata map[string]any
 }
 
-// MarshalJSON writes the array.
+// MarshalJSON encodes e as an array.
 func (e Entry) MarshalJSON() ([]byte, error) {
 	if e.Metadata == nil {
 		e.Metadata = map[string]any{}
@@ -42,7 +42,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]any{e.BlobKey, e.Size, e.Metadata})
 }
 
-// UnmarshalJSON reads the array. Metadata may be missing.
+// UnmarshalJSON decodes e from an array. The metadata is optional.
 func (e *Entry) UnmarshalJSON(text []byte) error {
 	var parts []json.RawMessage
 	if err := json.Unmarshal(text, &parts); err != nil || len(parts) < 2 || len(parts) > 3 {
@@ -51,7 +51,7 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 	err := errors.Join(json.Unmarshal(parts[0], &e.BlobKey), json.Unmarshal(parts[1], &e.Size))
 	if len(parts) == 3 {
 		numbers := json.NewDecoder(bytes.NewReader(parts[2]))
-		numbers.UseNumber() // kept as they were written
+		numbers.UseNumber() // preserve numbers as written
 		err = errors.Join(err, numbers.Decode(&e.Metadata))
 	}
 	if err != nil {
@@ -60,7 +60,7 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Encode checks a list and writes it.
+// Encode validates and encodes a list.
 func Encode(l List) ([]byte, error) {
 	if err := l.check(); err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func Encode(l List) ([]byte, error) {
 	return text, err
 }
 
-// Decode reads a list.
+// Decode decodes and validates a list.
 func Decode(text []byte) (l List, err error) {
 	if err := json.Unmarshal(text, &l); err != nil {
 		return l, fmt.Errorf("this is not the list of an asset: %w", err)
@@ -80,7 +80,7 @@ func Decode(text []byte) (l List, err error) {
 	return l, l.check()
 }
 
-// Size is the size of all files together, in bytes.
+// Size returns the total size of all files, in bytes.
 func (l List) Size() (bytes int64) {
 	for _, e := range l.Entries {
 		bytes += e.Size
@@ -88,7 +88,7 @@ func (l List) Size() (bytes int64) {
 	return bytes
 }
 
-// Only is the one file of an asset that has no other.
+// Only returns the file of a single-file asset. ok is false for any other asset.
 func (l List) Only() (path string, e Entry, ok bool) {
 	if len(l.Entries) == 1 {
 		for path, e = range l.Entries {
@@ -121,7 +121,7 @@ func (l List) check() error {
 		paths = append(paths, p+"/")
 	}
 	slices.Sort(paths)
-	for i := 1; i < len(paths); i++ { // what begins with a path follows it at once
+	for i := 1; i < len(paths); i++ { // a path sorts directly before the paths below it
 		if strings.HasPrefix(paths[i], paths[i-1]) {
 			return fmt.Errorf("%s is a file in the asset, so %s cannot be in it", strings.TrimSuffix(paths[i-1], "/"), strings.TrimSuffix(paths[i], "/"))
 		}
@@ -129,7 +129,8 @@ func (l List) check() error {
 	return nil
 }
 
-// CheckPath refuses paths that are not in their plain form: relative, with slashes, without . and .. in them.
+// CheckPath returns an error unless p is in canonical form: relative, slash-separated, and without
+// . or .. elements.
 func CheckPath(p string) error {
 	if p == "" || p == "." || path.IsAbs(p) || path.Clean(p) != p || p == ".." || strings.HasPrefix(p, "../") || strings.ContainsRune(p, 0) {
 		return fmt.Errorf("%q is not a path in an asset: it must be relative and plain, and must not lead out of it", p)

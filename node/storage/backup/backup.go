@@ -1,4 +1,5 @@
-// Package backup is the file in which a whole mesh is saved: its state, and the blobs that the state names.
+// Package backup implements the backup file format, which holds a whole mesh: its state and the
+// blobs that the state references.
 package backup
 
 import (
@@ -34,21 +35,22 @@ const (
 	dirBlobs  = "blobs/"
 )
 
-// ErrDamaged: the bytes are not those of a whole backup.
+// ErrDamaged means that the data is not a complete, intact backup.
 var ErrDamaged = errors.New("the backup is damaged")
 
 // Info describes a backup.
 type Info struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"` // a ULID
-	// Base is the id of the backup that has the blobs which this one leaves out, and BaseName the name of its file; "" for none.
+	// Base is the id of the backup that contains the blobs this one omits, and BaseName is its file
+	// name. Both are "" if there is no base.
 	Base      string `json:"base,omitempty"`
 	BaseName  string `json:"baseName,omitempty"`
 	ClusterID string `json:"clusterId"`
 	Index     uint64 `json:"index"`   // of the state
 	SavedAt   int64  `json:"savedAt"` // wall clock, ms
 	Version   string `json:"version"`
-	// Of the state, for people.
+	// Statistics of the state, for display.
 	Workspaces int `json:"workspaces"`
 	Runs       int `json:"runs"`       // in the tables
 	PackedRuns int `json:"packedRuns"` // in packs
@@ -56,8 +58,8 @@ type Info struct {
 	Secrets    int `json:"secrets"` // encrypted with a key that is not in the backup
 }
 
-// end is what makes a backup whole.
-type end struct {
+// trailer is the last entry of a backup, and marks it as complete.
+type trailer struct {
 	SHA256   string `json:"sha256"`
 	Contents int    `json:"contents"`
 }
@@ -68,11 +70,11 @@ type Writer struct {
 	zip  *zstd.Encoder
 	tar  *tar.Writer
 	sum  hash.Hash
-	end  end
+	end  trailer
 	time time.Time
 }
 
-// NewWriter begins one.
+// NewWriter starts a backup.
 func NewWriter(w io.Writer, info Info) (*Writer, error) {
 	out := &gate{w: w}
 	zip, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(2))
@@ -91,13 +93,14 @@ func NewWriter(w io.Writer, info Info) (*Writer, error) {
 	return b, err
 }
 
-// Abort ends a backup that will not be complete. After it nothing is written, although compression runs in goroutines of its own.
+// Abort abandons an incomplete backup. Nothing is written after it returns, even though compression
+// runs in separate goroutines.
 func (b *Writer) Abort() {
 	b.out.shut()
-	_ = b.zip.Close() // waits for what is under way
+	_ = b.zip.Close() // waits for work in progress
 }
 
-// gate writes to w until it is shut.
+// gate forwards writes to w until it is shut, and then discards them.
 type gate struct {
 	mu     sync.Mutex // guards the rest
 	w      io.Writer
@@ -137,10 +140,10 @@ func (b *Writer) part(name string, size int64, r io.Reader, sum hash.Hash) error
 	return nil
 }
 
-// State writes the snapshot. It comes first, the keys next.
+// State writes the snapshot. It must be called first, followed by Keys.
 func (b *Writer) State(size int64, r io.Reader) error { return b.part(nameState, size, r, b.sum) }
 
-// Keys writes which blobs the state names.
+// Keys writes the keys of the blobs that the state references.
 func (b *Writer) Keys(keys []string) error {
 	var text strings.Builder
 	for _, key := range keys {
@@ -149,13 +152,13 @@ func (b *Writer) Keys(keys []string) error {
 	return b.part(nameKeys, int64(text.Len()), strings.NewReader(text.String()), b.sum)
 }
 
-// Blob writes the content of one.
+// Blob writes the content of a blob.
 func (b *Writer) Blob(key string, size int64, r io.Reader) error {
 	b.end.Contents++
 	return b.part(dirBlobs+key, size, r, nil)
 }
 
-// Close makes it whole.
+// Close completes the backup.
 func (b *Writer) Close() error {
 	b.end.SHA256 = hex.EncodeToString(b.sum.Sum(nil))
 	text, err := json.Marshal(b.end)

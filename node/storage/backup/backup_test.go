@@ -100,7 +100,8 @@ func told(t *testing.T, data []byte) (all string, err error) {
 	return all, err
 }
 
-// Whichever byte is changed or missing, it is noticed, or says the same (a few bits of zstd's headers do).
+// Whichever byte is changed or missing, it is noticed, or says the same (a few bits of zstd's
+// headers do).
 func TestDamageIsNoticed(t *testing.T) {
 	t.Parallel()
 	whole := written(t, true)

@@ -10,53 +10,54 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-// A place is where a backup lies: a file, or an object s3://BUCKET/KEY (s3.Bucket says how it is reached).
+// The location of a backup is a file path or an object s3://BUCKET/KEY (see s3.Bucket for how it is
+// accessed).
 
-// Remote tells whether a place is an object.
-func Remote(place string) bool { return s3.Is(place) }
+// Remote reports whether location is an S3 object.
+func Remote(location string) bool { return s3.IsURL(location) }
 
-// Open reads a backup from its place.
-func Open(ctx context.Context, place string) (io.ReadCloser, error) {
-	if !Remote(place) {
-		f, err := os.Open(place)
+// Open opens the backup at location for reading.
+func Open(ctx context.Context, location string) (io.ReadCloser, error) {
+	if !Remote(location) {
+		f, err := os.Open(location)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the backup: %w", err)
 		}
 		return f, nil
 	}
-	bucket, key, err := objectAt(place)
+	bucket, key, err := objectAt(location)
 	if err != nil {
 		return nil, err
 	}
 	return bucket.Get(ctx, key)
 }
 
-// Exists tells whether something is at a place.
-func Exists(ctx context.Context, place string) (bool, error) {
-	if !Remote(place) {
-		_, err := os.Lstat(place)
+// Exists reports whether anything exists at location.
+func Exists(ctx context.Context, location string) (bool, error) {
+	if !Remote(location) {
+		_, err := os.Lstat(location)
 		return err == nil, nil
 	}
-	bucket, key, err := objectAt(place)
+	bucket, key, err := objectAt(location)
 	if err != nil {
 		return false, err
 	}
 	return bucket.Has(ctx, key)
 }
 
-// Upload writes an object, which is there only if r ends without an error.
-func Upload(ctx context.Context, place string, r io.Reader) error {
-	bucket, key, err := objectAt(place)
+// Upload writes r to an S3 object. The object is created only if r ends without an error.
+func Upload(ctx context.Context, location string, r io.Reader) error {
+	bucket, key, err := objectAt(location)
 	if err != nil {
 		return err
 	}
 	return bucket.Put(ctx, key, -1, r)
 }
 
-func objectAt(place string) (bucket *s3.Bucket, key string, err error) {
-	name, key, err := s3.Split(place)
+func objectAt(location string) (bucket *s3.Bucket, key string, err error) {
+	name, key, err := s3.Split(location)
 	if err == nil && (key == "" || strings.HasSuffix(key, "/")) {
-		err = fmt.Errorf("%s names no object: write it like s3://bucket/monday.backup", place)
+		err = fmt.Errorf("%s names no object: write it like s3://bucket/monday.backup", location)
 	}
 	if err == nil {
 		bucket, err = s3.Open(name, "")

@@ -15,13 +15,14 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Parts are functions that get the parts of a backup, in their order. Each may be nil. An error ends the reading.
+// Parts holds the callbacks that receive the parts of a backup, in order. Each may be nil. An error
+// from a callback stops the reading.
 type Parts struct {
 	Info  func(Info) error
 	State func(size int64, r io.Reader) error
-	// Keys of all blobs that the state names.
+	// Keys receives the keys of all blobs that the state references.
 	Keys func(keys []string) error
-	// Blob gets the content of a blob, which was not checked yet.
+	// Blob receives the content of a blob, which has not been verified yet.
 	Blob func(key string, size int64, r io.Reader) error
 }
 
@@ -29,15 +30,16 @@ type Parts struct {
 type Contents struct {
 	Info
 	StateBytes int64 `json:"stateBytes"`
-	Blobs      int   `json:"blobs"` // that the state names
+	Blobs      int   `json:"blobs"` // referenced by the state
 	Stored     int   `json:"stored"`
-	BlobBytes  int64 `json:"blobBytes"` // of those that are stored
+	BlobBytes  int64 `json:"blobBytes"` // size of the stored blobs
 }
 
 const maxInfo = 1 << 20
 
-// Read reads a whole backup. If it is damaged, or its end is missing, the error is ErrDamaged, wrapped. Some of the parts may have been called by then.
-// The content of every blob is compared with its key.
+// Read reads a whole backup, and verifies the content of every blob against its key. If the backup
+// is corrupt or truncated, the error wraps ErrDamaged; some callbacks of p may have been called by
+// then.
 func Read(r io.Reader, p Parts) (Contents, error) {
 	zip, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
 	if err != nil {
@@ -67,7 +69,7 @@ func damaged(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrDamaged, what, err)
 }
 
-// entry opens the next one, which must have this name.
+// entry advances to the next tar entry, which must have the given name.
 func (b *reader) entry(name string) (*tar.Header, error) {
 	head, err := b.tar.Next()
 	if err != nil {
@@ -136,7 +138,7 @@ func (b *reader) keys() error {
 	return b.parts.Keys(keys)
 }
 
-// blobs reads contents up to the end.
+// blobs reads the blob contents and the trailer.
 func (b *reader) blobs() error {
 	for {
 		head, err := b.tar.Next()
@@ -166,7 +168,7 @@ func (b *reader) blobs() error {
 }
 
 func (b *reader) finish(head *tar.Header) error {
-	var e end
+	var e trailer
 	text, err := io.ReadAll(io.LimitReader(b.tar, maxInfo))
 	if err == nil && head.Name == nameEnd {
 		err = json.Unmarshal(text, &e)

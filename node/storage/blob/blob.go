@@ -1,4 +1,4 @@
-// Package blob keeps values by the SHA-256 of their content, on this node and on enough others.
+// Package blob stores values by the SHA-256 of their content, on this node and on enough others.
 package blob
 
 import (
@@ -13,29 +13,29 @@ import (
 )
 
 var (
-	// ErrNotFound: all nodes have answered, and none has it.
+	// ErrNotFound means that all nodes responded and none has the blob.
 	ErrNotFound = errors.New("blob not found")
-	// ErrUnavailable: no node that answered has it, and some did not answer.
+	// ErrUnavailable means that no responding node has the blob, and some nodes did not respond.
 	ErrUnavailable = errors.New("blob cannot be fetched now")
-	// ErrBadKey: not 64 lower-case hexadecimal digits.
+	// ErrBadKey means that a key is not 64 lowercase hexadecimal digits.
 	ErrBadKey = errors.New("blob key is malformed, it must be 64 lower-case hexadecimal digits")
-	// ErrHashMismatch: the bytes are not those that the key names.
+	// ErrHashMismatch means that the content does not match the key.
 	ErrHashMismatch = errors.New("blob content does not match its key")
-	// ErrShort: too few nodes hold a copy.
-	ErrShort = errors.New("blob has too few copies")
-	// ErrFull: a disk has no room for it.
+	// ErrUnderReplicated means that too few nodes hold a copy.
+	ErrUnderReplicated = errors.New("blob has too few copies")
+	// ErrFull means that a disk has no space for the blob.
 	ErrFull = errors.New("the disk is full")
 )
 
-// Store keeps blobs. Keys are the lower-case hexadecimal SHA-256 of the content.
+// Store stores blobs. A key is the lowercase hexadecimal SHA-256 of the content.
 type Store interface {
 	// Put returns after the content is as durable as the store makes it.
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)
-	// PutKey is Put for content that must have this key, else ErrHashMismatch.
+	// PutKey is like Put, but returns ErrHashMismatch unless the content has the given key.
 	PutKey(ctx context.Context, key string, r io.Reader) error
-	// Open checks the content against the key before it gives a byte of it.
+	// Open verifies the content against the key before it returns any of it.
 	Open(ctx context.Context, key string) (io.ReadCloser, int64, error)
-	// Has tells whether Open would find something.
+	// Has reports whether Open would find the blob.
 	Has(ctx context.Context, key string) (bool, error)
 }
 
@@ -49,7 +49,7 @@ func CheckKey(key string) error {
 	return nil
 }
 
-// KeyOf is the key of content.
+// KeyOf returns the key of content.
 func KeyOf(content []byte) string {
 	sum := sha256.Sum256(content)
 	return hex.EncodeToString(sum[:])
@@ -61,10 +61,11 @@ func mismatch(key, got string) error {
 	return fmt.Errorf("%w: %s has the content of %s", ErrHashMismatch, key, got)
 }
 
-// copyHash copies until the end or until ctx is over.
+// copyHash copies r to w until EOF or until ctx is done, and returns the key and size of the
+// content.
 func copyHash(ctx context.Context, w io.Writer, r io.Reader) (key string, size int64, err error) {
 	h := sha256.New()
-	size, err = io.Copy(&tee{w, h}, &reader{ctx, r})
+	size, err = io.Copy(&tee{w, h}, &contextReader{ctx, r})
 	if err != nil {
 		return "", size, err
 	}
@@ -82,13 +83,13 @@ func (t *tee) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// reader ends with its context. It hides other methods of r on purpose.
-type reader struct {
+// contextReader fails once its context is done. It deliberately hides the other methods of r.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (r *reader) Read(b []byte) (int, error) {
+func (r *contextReader) Read(b []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// slowAnswer is how long a node may take to begin, before the next one is asked too.
-const slowAnswer = 250 * time.Millisecond
+// fetchHedgeDelay is how long a node may take to start responding before the next node is also
+// asked.
+const fetchHedgeDelay = 250 * time.Millisecond
 
-// offer is the answer of a node to a request for a blob. stop ends its transfer.
+// offer is a node's response to a request for a blob. stop cancels its transfer.
 type offer struct {
 	node string
 	r    io.ReadCloser
@@ -22,8 +23,9 @@ type offer struct {
 	stop context.CancelFunc
 }
 
-// fetchRound copies a blob to this node from the first node that gives a whole one. It asks the holders in their order, then all others. While one is
-// slow, it asks the next one too.
+// fetchRound copies a blob to this node from the first node that returns an intact copy. It asks
+// the holders in rank order, then all other nodes. If a node is slow, it sends a hedged request to
+// the next one.
 func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -34,13 +36,13 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 		}
 	}
 	offers, asked, busy := make(chan offer, len(nodes)), 0, 0
-	defer func() { go drop(offers, busy) }()
-	hedge := time.NewTicker(slowAnswer)
+	defer func() { go discardOffers(offers, busy) }()
+	hedge := time.NewTicker(fetchHedgeDelay)
 	defer hedge.Stop()
 	var failed []error
 	for asked < len(nodes) || busy > 0 {
 		if busy == 0 {
-			m.ask(ctx, nodes[asked], key, offers)
+			m.startFetch(ctx, nodes[asked], key, offers)
 			asked, busy = asked+1, busy+1
 		}
 		select {
@@ -48,7 +50,7 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 			busy--
 			err := o.err
 			if err == nil {
-				err = m.take(ctx, key, o)
+				err = m.receive(ctx, key, o)
 			}
 			o.stop()
 			if err == nil {
@@ -59,18 +61,19 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 			}
 		case <-hedge.C:
 			if asked < len(nodes) {
-				m.ask(ctx, nodes[asked], key, offers)
+				m.startFetch(ctx, nodes[asked], key, offers)
 				asked, busy = asked+1, busy+1
 			}
 		}
 	}
-	return nowhere(key, failed)
+	return noCopyError(key, failed)
 }
 
-// ask asks a node for a blob. One that does not begin in time is given up.
-func (m *Mesh) ask(ctx context.Context, node, key string, offers chan<- offer) {
+// startFetch requests a blob from a node, and sends the response to offers. The request is
+// cancelled if the response does not start within peerTimeout.
+func (m *Mesh) startFetch(ctx context.Context, node, key string, offers chan<- offer) {
 	ctx, stop := context.WithCancel(ctx)
-	late := time.AfterFunc(patience, stop)
+	late := time.AfterFunc(peerTimeout, stop)
 	go func() {
 		r, err := m.Peers.Get(ctx, node, key)
 		late.Stop()
@@ -78,22 +81,23 @@ func (m *Mesh) ask(ctx context.Context, node, key string, offers chan<- offer) {
 	}()
 }
 
-// take stores the content that a node sends.
-func (m *Mesh) take(ctx context.Context, key string, o offer) error {
-	watchdog := time.AfterFunc(patience, o.stop)
-	watchdog.Stop() // it runs only during reads, so that a slow disk here does not count against the other node
-	return errors.Join(m.Local.fetched(ctx, key, &transfer{o.r, watchdog, o.stop}), o.r.Close())
+// receive stores the content that a node sends.
+func (m *Mesh) receive(ctx context.Context, key string, o offer) error {
+	watchdog := time.AfterFunc(peerTimeout, o.stop)
+	watchdog.Stop() // it runs only during reads, so that a slow local disk does not count against the peer
+	return errors.Join(m.Local.putFetched(ctx, key, &transfer{o.r, watchdog, o.stop}), o.r.Close())
 }
 
-// Through reads a blob from another node, the holders first, without a copy here. It is not checked: see Checked.
-func (m *Mesh) Through(ctx context.Context, key string) (io.ReadCloser, error) {
+// OpenRemote streams a blob from another node, trying the holders first, without storing a local
+// copy. The content is not verified; see Checked.
+func (m *Mesh) OpenRemote(ctx context.Context, key string) (io.ReadCloser, error) {
 	if err := CheckKey(key); err != nil {
 		return nil, err
 	}
 	var through *transfer
-	err := m.round(key, func(node string) error {
+	err := m.tryEachPeer(key, func(node string) error {
 		ctx, stop := context.WithCancel(ctx)
-		late := time.AfterFunc(patience, stop)
+		late := time.AfterFunc(peerTimeout, stop)
 		r, err := m.Peers.Get(ctx, node, key)
 		if err != nil {
 			late.Stop()
@@ -110,7 +114,8 @@ func (m *Mesh) Through(ctx context.Context, key string) (io.ReadCloser, error) {
 	return through, nil
 }
 
-// transfer ends when one read of it takes too long. Its reader may pause for as long as it likes.
+// transfer is a download that is cancelled when a single read takes too long. The caller may pause
+// between reads indefinitely.
 type transfer struct {
 	r        io.ReadCloser
 	watchdog *time.Timer
@@ -118,7 +123,7 @@ type transfer struct {
 }
 
 func (t *transfer) Read(b []byte) (int, error) {
-	t.watchdog.Reset(patience)
+	t.watchdog.Reset(peerTimeout)
 	defer t.watchdog.Stop()
 	return t.r.Read(b)
 }
@@ -128,7 +133,8 @@ func (t *transfer) Close() error {
 	return t.r.Close()
 }
 
-// Checked fails at its end, in the place of io.EOF, unless it has read the content that the key names: nothing of it may be used before.
+// Checked returns a reader that verifies r against key. On a mismatch it returns an error instead
+// of io.EOF, so the content must not be used before EOF.
 func Checked(key string, r io.Reader) io.Reader { return &checked{r, key, sha256.New()} }
 
 type checked struct {
@@ -148,8 +154,8 @@ func (c *checked) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// drop takes so many offers and closes them.
-func drop(offers <-chan offer, n int) {
+// discardOffers receives n offers and closes them.
+func discardOffers(offers <-chan offer, n int) {
 	for range n {
 		o := <-offers
 		o.stop()
@@ -159,15 +165,16 @@ func drop(offers <-chan offer, n int) {
 	}
 }
 
-// fromBeyond copies a blob to this node from beyond the nodes, after these had none, with the given cause.
-func (m *Mesh) fromBeyond(ctx context.Context, key string, cause error) error {
+// fetchExternal copies a blob to this node from external storage, after fetching it from the nodes
+// has failed with cause.
+func (m *Mesh) fetchExternal(ctx context.Context, key string, cause error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	late := time.AfterFunc(patience, stop)
+	late := time.AfterFunc(peerTimeout, stop)
 	r, err := m.Beyond.Get(ctx, key)
 	late.Stop()
 	if err == nil {
-		err = m.take(ctx, key, offer{node: "beyond", r: r, stop: stop})
+		err = m.receive(ctx, key, offer{node: "beyond", r: r, stop: stop})
 	}
 	switch {
 	case err == nil:
@@ -176,7 +183,7 @@ func (m *Mesh) fromBeyond(ctx context.Context, key string, cause error) error {
 	case errors.Is(err, ErrNotFound):
 		return cause
 	}
-	if errors.Is(cause, ErrNotFound) { // but a place that did not answer may have it
+	if errors.Is(cause, ErrNotFound) { // but a bucket that did not respond may have it
 		return fmt.Errorf("%w: %s: no node has it, and %w", ErrUnavailable, key, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnavailable, key, errors.Join(cause, err))

@@ -35,8 +35,8 @@ func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 			t.Fatal(size, err)
 		}
 		_ = r.Close()
-		if took := time.Since(began); took > patience/2 || took < 2*slowAnswer {
-			t.Errorf("it took %s, with two holders that do not answer for %s each", took, slowAnswer)
+		if took := time.Since(began); took > peerTimeout/2 || took < 2*fetchHedgeDelay {
+			t.Errorf("it took %s, with two holders that do not answer for %s each", took, fetchHedgeDelay)
 		}
 		has, err := m.stores["n0"].Has(t.Context(), key)
 		if !has || err != nil {
@@ -45,11 +45,12 @@ func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 	})
 }
 
-// A holder begins to send a large blob without reading it first, which may take longer than others wait. The reader notices damage, and asks the next one.
+// A holder begins to send a large blob without reading it first, which may take longer than others
+// wait. The reader notices damage, and asks the next one.
 func TestALargeBlobIsCheckedByItsReader(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
-	content := strings.Repeat("x", checkedFirst+1)
+	content := strings.Repeat("x", maxOfferVerifySize+1)
 	key := KeyOf([]byte(content))
 	order := Rank(key, m.Live())
 	for _, node := range order[:2] {
@@ -86,7 +87,7 @@ func TestThrough(t *testing.T) {
 			reader = n
 		}
 	}
-	r, err := m.store(reader).Through(t.Context(), key)
+	r, err := m.store(reader).OpenRemote(t.Context(), key)
 	must(t, err)
 	got, err := io.ReadAll(Checked(key, r))
 	if must(t, errors.Join(err, r.Close())); string(got) != "content" {
@@ -98,16 +99,16 @@ func TestThrough(t *testing.T) {
 	if _, err := io.ReadAll(Checked(key, strings.NewReader("Content"))); !errors.Is(err, ErrHashMismatch) {
 		t.Error(err)
 	}
-	if _, err := m.store(reader).Through(t.Context(), KeyOf([]byte("none"))); !errors.Is(err, ErrNotFound) {
+	if _, err := m.store(reader).OpenRemote(t.Context(), KeyOf([]byte("none"))); !errors.Is(err, ErrNotFound) {
 		t.Error(err)
 	}
 	m.set("n1", errAway)
-	if _, err := m.store(reader).Through(t.Context(), key); errors.Is(err, ErrNotFound) || err == nil {
+	if _, err := m.store(reader).OpenRemote(t.Context(), key); errors.Is(err, ErrNotFound) || err == nil {
 		t.Errorf("a node that is away has nothing: %v", err)
 	}
 }
 
 func fileOf(key string) string {
-	_, file := place(key)
+	_, file := blobPath(key)
 	return file
 }

@@ -9,23 +9,24 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Hold leases blobs on enough nodes, as Put does, so that they stay until a row refers to them. It copies contents only if there are too few copies. ask
-// leases blobs on another node. If no node has a blob, the error is ErrNotFound, wrapped.
+// Hold leases blobs on enough nodes, as Put does, so that they are kept until a row references
+// them. It copies content only if a blob is under-replicated. ask leases blobs on another node. If
+// no node has a blob, the error wraps ErrNotFound.
 func (m *Mesh) Hold(ctx context.Context, ask Missing, keys []string) error {
 	for _, key := range keys {
 		if err := CheckKey(key); err != nil {
 			return err
 		}
 	}
-	for some := range slices.Chunk(keys, askAtOnce) {
-		if err := m.holdSome(ctx, ask, some); err != nil {
+	for batch := range slices.Chunk(keys, keyBatchSize) {
+		if err := m.holdBatch(ctx, ask, batch); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (m *Mesh) holdSome(ctx context.Context, ask Missing, keys []string) error {
+func (m *Mesh) holdBatch(ctx context.Context, ask Missing, keys []string) error {
 	live, _ := m.targets(keys[0])
 	var mu sync.Mutex // guards the next two
 	copies, away := map[string]int{}, false
@@ -49,51 +50,51 @@ func (m *Mesh) holdSome(ctx context.Context, ask Missing, keys []string) error {
 		})
 	}
 	wg.Wait()
-	var few errgroup.Group
-	few.SetLimit(holdAtOnce)
+	var group errgroup.Group
+	group.SetLimit(holdConcurrency)
 	for _, key := range keys {
 		if _, need := m.targets(key); copies[key] >= need {
 			continue
 		}
-		few.Go(func() error { return m.holdAnew(ctx, key, copies[key] == 0 && !away) })
+		group.Go(func() error { return m.rereplicate(ctx, key, copies[key] == 0 && !away) })
 	}
-	return few.Wait()
+	return group.Wait()
 }
 
-// holdAtOnce is how many blobs with too few copies are spread at once.
-const holdAtOnce = 8
+// holdConcurrency is how many under-replicated blobs are replicated concurrently.
+const holdConcurrency = 8
 
-// holdAnew spreads a blob that has too few copies. gone says that no node has one.
-func (m *Mesh) holdAnew(ctx context.Context, key string, gone bool) error {
+// rereplicate replicates an under-replicated blob. gone indicates that no node has a copy.
+func (m *Mesh) rereplicate(ctx context.Context, key string, gone bool) error {
 	if gone {
-		if has, err := m.isBeyond(ctx, key); !has {
+		if has, err := m.hasExternal(ctx, key); !has {
 			return cmp.Or(err, notFound(key))
 		}
 	}
-	r, size, err := m.Open(ctx, key) // brings it here
+	r, size, err := m.Open(ctx, key) // fetches a local copy
 	if err != nil {
 		return err
 	}
 	_ = r.Close() // nothing was written
-	return m.spread(ctx, key, size)
+	return m.replicate(ctx, key, size)
 }
 
 func (m *Mesh) holdOn(ctx context.Context, ask Missing, node string, keys []string) ([]string, error) {
 	if node == m.Self {
 		return m.Local.Hold(ctx, keys)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	return ask(ctx, node, keys)
 }
 
-// Hold leases the blobs that are here, and gives the keys of the others.
+// Hold leases the blobs that are stored locally, and returns the keys of the others.
 func (l *Local) Hold(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		if err := CheckKey(key); err != nil {
 			return nil, err
 		}
-		l.leases.renew(key) // before the check, because from now on it is not removed
+		l.leases.renew(key) // before the check, so that the blob cannot be removed after it
 	}
 	return l.Missing(ctx, keys)
 }

@@ -71,7 +71,7 @@ func TestHoldingFailsWhereThereIsNothing(t *testing.T) {
 	if err := m.store("n0").Hold(t.Context(), m.hold, []string{nothing}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("%v", err)
 	}
-	if time.Since(began) > fetchFor/2 {
+	if time.Since(began) > fetchTimeout/2 {
 		t.Error("it was waited for, although all nodes say that they have none")
 	}
 	if err := m.store("n0").Hold(t.Context(), m.hold, []string{"../x"}); !errors.Is(err, ErrBadKey) {

@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// Lease is how long a written blob stays even if nothing refers to it. The row that names it must have been proposed by then. Writers may count on half
-// of it, an hour (../../RULES.md 11).
+// Lease is how long a written blob is kept even if nothing references it. The row that references
+// it must have been proposed by then. Writers may rely on half of it, an hour (../../RULES.md 11).
 const Lease = 2 * time.Hour
 
-// leases says which blobs were written within the last Lease. Nothing is known of the time before this process, so all blobs are leased when it starts.
-// The time is monotonic: a clock that jumps ends no lease.
+// leases tracks the blobs written within the last Lease. Writes before this process started are
+// unknown, so all blobs are leased at startup. It uses monotonic time, so a clock jump expires no
+// lease.
 type leases struct {
 	mu      sync.Mutex // guards the rest, and is held while a blob is removed
 	now     func() time.Time
@@ -29,7 +30,7 @@ func newLeases() *leases {
 	return &leases{now: time.Now, start: now, written: map[string]time.Time{}, pruned: now}
 }
 
-// renew leases a blob from now on.
+// renew starts a new lease on a blob.
 func (l *leases) renew(key string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,7 +47,7 @@ func (l *leases) renew(key string) {
 	}
 }
 
-// Age makes all leases older by d, as time does. For tests.
+// Age ages all leases by d, as if that time had passed. It is for tests.
 func (l *Local) Age(d time.Duration) {
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
@@ -56,8 +57,8 @@ func (l *Local) Age(d time.Duration) {
 	}
 }
 
-// over tells whether a blob's lease has ended. mu is held.
-func (l *leases) over(key string) bool {
+// expired reports whether a blob's lease has expired. l.mu must be held.
+func (l *leases) expired(key string) bool {
 	at, ok := l.written[key]
 	if !ok {
 		at = l.start
@@ -65,38 +66,39 @@ func (l *leases) over(key string) bool {
 	return l.now().Sub(at) >= Lease
 }
 
-// leased tells whether a blob's lease is not over.
+// leased reports whether a blob has an unexpired lease.
 func (l *Local) leased(key string) bool {
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
-	return !l.leases.over(key)
+	return !l.leases.expired(key)
 }
 
-// Unleased walks the keys of the blobs that are here and not leased.
+// Unleased returns an iterator over the keys of the local blobs that are not leased.
 func (l *Local) Unleased() iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for key, err := range l.Keys() {
 			l.leases.mu.Lock()
-			over := err != nil || l.leases.over(key)
+			isExpired := err != nil || l.leases.expired(key)
 			l.leases.mu.Unlock()
-			if over && !yield(key, err) {
+			if isExpired && !yield(key, err) {
 				return
 			}
 		}
 	}
 }
 
-// Remove removes a blob that nothing refers to, unless it is leased, because a request may be about to refer to it. Readers that have it open can go on.
+// Remove removes an unreferenced blob unless it is leased, because a request may be about to
+// reference a leased blob. Readers that have it open can continue.
 func (l *Local) Remove(_ context.Context, key string) (removed bool, err error) {
 	if err := CheckKey(key); err != nil {
 		return false, err
 	}
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
-	if !l.leases.over(key) {
+	if !l.leases.expired(key) {
 		return false, nil
 	}
-	_, file := place(key)
+	_, file := blobPath(key)
 	err = l.root.Remove(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

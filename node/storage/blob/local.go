@@ -13,8 +13,8 @@ import (
 	"sync"
 )
 
-// Local keeps blobs in one directory: blobs/aa/bb/rest, and blobs/tmp for what is
-// being written. Every access is confined to the directory.
+// Local stores blobs in one directory, as blobs/aa/bb/rest, with writes in progress in blobs/tmp.
+// All access is confined to that directory.
 type Local struct {
 	root   *os.Root
 	dir    string
@@ -29,15 +29,16 @@ var _ Store = (*Local)(nil)
 
 const (
 	blobDir = "blobs"
-	tmpDir  = blobDir + "/tmp" // no other directory has this name: they have two digits
+	tmpDir  = blobDir + "/tmp" // cannot collide: the other directories have two-digit names
 )
 
-// Room returns ErrFull, wrapped, while the disk has no room. Then nothing is written. own says that the data is for this node's own work: values that are made
-// here, and copies to be read here. If it is nil, there is always room.
+// Room returns an error that wraps ErrFull while the disk has no space, in which case nothing is
+// written. own indicates that the data is for this node's own work: values produced here, and
+// copies to be read here. A nil Room means that there is always space.
 type Room func(own bool) error
 
-// Open makes the directory if there is none, and removes what a killed
-// process left half written.
+// Open opens the store in dir, creating the directory if necessary, and removes partial writes left
+// by a killed process.
 func Open(dir string, room Room) (*Local, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -65,55 +66,55 @@ func Open(dir string, room Room) (*Local, error) {
 	return &Local{root: root, dir: abs, known: map[string]bool{}, leases: newLeases(), room: room}, nil
 }
 
-// Close gives the directory back.
+// Close releases the directory.
 func (l *Local) Close() error { return l.root.Close() }
 
-// place is where a checked key lives, relative to the root.
-func place(key string) (dir, file string) {
+// blobPath returns the directory and file of a valid key, relative to the root.
+func blobPath(key string) (dir, file string) {
 	dir = filepath.Join(blobDir, key[:2], key[2:4])
 	return dir, filepath.Join(dir, key[4:])
 }
 
-// Put stores content; it is on the disk when Put returns.
+// Put stores content, which is on disk when Put returns.
 func (l *Local) Put(ctx context.Context, r io.Reader) (string, int64, error) {
-	return l.put(ctx, "", l.roomy(r, true))
+	return l.put(ctx, "", l.withSpaceCheck(r, true))
 }
 
-// PutKey stores content that has this key.
+// PutKey stores content that must have the given key.
 func (l *Local) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	_, _, err := l.put(ctx, key, l.roomy(r, false))
+	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, false))
 	return err
 }
 
-// fetched is PutKey for content that this node needs to read.
-func (l *Local) fetched(ctx context.Context, key string, r io.Reader) error {
-	_, _, err := l.put(ctx, key, l.roomy(r, true))
+// putFetched is like PutKey, for content that this node needs to read.
+func (l *Local) putFetched(ctx context.Context, key string, r io.Reader) error {
+	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, true))
 	return err
 }
 
 func (l *Local) put(ctx context.Context, want string, r io.Reader) (key string, size int64, err error) {
 	name, f, err := l.temp()
 	if err != nil {
-		return "", 0, full(err)
+		return "", 0, wrapDiskFull(err)
 	}
 	defer func() {
-		_ = f.Close() // closed before, unless an error is on its way
+		_ = f.Close() // already closed, unless there was an error
 		_ = l.root.Remove(name)
 	}()
 	key, size, err = copyHash(ctx, f, r)
 	if err != nil {
-		return "", 0, full(fmt.Errorf("cannot store a blob: %w", err))
+		return "", 0, wrapDiskFull(fmt.Errorf("cannot store a blob: %w", err))
 	}
 	if want != "" && key != want {
 		return "", 0, mismatch(want, key)
 	}
-	dir, file := place(key)
-	l.leases.renew(key) // before the check, because from now on it is not removed
+	dir, file := blobPath(key)
+	l.leases.renew(key) // before the check, so that the blob cannot be removed after it
 	if l.verify(ctx, key) == nil {
-		return key, size, l.settle(dir) // the one that renamed it may not have made that durable yet
+		return key, size, l.syncRename(dir) // the writer that renamed it may not have synced the directory yet
 	}
 	err = errors.Join(f.Chmod(0o400), f.Sync(), f.Close())
 	if err == nil {
@@ -123,9 +124,9 @@ func (l *Local) put(ctx context.Context, want string, r io.Reader) (key string, 
 		err = l.root.Rename(name, file)
 	}
 	if err != nil {
-		return "", 0, full(fmt.Errorf("cannot store blob %s: %w", key, err))
+		return "", 0, wrapDiskFull(fmt.Errorf("cannot store blob %s: %w", key, err))
 	}
-	return key, size, l.settle(dir)
+	return key, size, l.syncRename(dir)
 }
 
 func (l *Local) temp() (string, *os.File, error) {
@@ -141,8 +142,8 @@ func (l *Local) temp() (string, *os.File, error) {
 	return name, f, nil
 }
 
-// makeDir makes a directory of which every name survives a power cut. The
-// first use in this process settles a name: another may have left it unsettled.
+// makeDir creates dir so that every element of its path survives a power failure. Each element is
+// synced on its first use in this process, because an earlier process may have left it unsynced.
 func (l *Local) makeDir(dir string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,8 +162,8 @@ func (l *Local) makeDir(dir string) error {
 	return nil
 }
 
-// settle makes a rename into a directory durable.
-func (l *Local) settle(dir string) error {
+// syncRename makes a rename into dir durable.
+func (l *Local) syncRename(dir string) error {
 	if err := syncDir(l.root, dir); err != nil {
 		return fmt.Errorf("cannot make a blob durable: %w", err)
 	}
@@ -185,12 +186,12 @@ func (l *Local) verify(ctx context.Context, key string) error {
 	return f.Close()
 }
 
-// open reads the whole file once, so that no byte is given out that was not checked.
+// open opens a blob after reading the whole file once, so that no unverified byte is returned.
 func (l *Local) open(ctx context.Context, key string) (*os.File, int64, error) {
 	if err := CheckKey(key); err != nil {
 		return nil, 0, err
 	}
-	_, file := place(key)
+	_, file := blobPath(key)
 	f, err := l.root.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, notFound(key)
@@ -211,7 +212,7 @@ func (l *Local) open(ctx context.Context, key string) (*os.File, int64, error) {
 	return f, size, nil
 }
 
-// Open gives the content after checking it.
+// Open verifies a blob and returns its content.
 func (l *Local) Open(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	f, size, err := l.open(ctx, key)
 	if err != nil {
@@ -220,33 +221,34 @@ func (l *Local) Open(ctx context.Context, key string) (io.ReadCloser, int64, err
 	return f, size, nil
 }
 
-// checkedFirst is the size up to which Offer checks a blob.
-const checkedFirst = 16 << 20
+// maxOfferVerifySize is the size up to which Offer verifies a blob.
+const maxOfferVerifySize = 16 << 20
 
-// Offer gives the content for another node, which checks what it receives. A large blob is not checked here: that may take longer than the other node
-// waits for the first byte.
+// Offer returns a blob's content for another node, which verifies what it receives. A large blob is
+// not verified here, because that may take longer than the other node waits for the first byte.
 func (l *Local) Offer(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	if err := CheckKey(key); err != nil {
 		return nil, 0, err
 	}
-	_, file := place(key)
+	_, file := blobPath(key)
 	info, err := l.root.Stat(file)
-	if err != nil || info.Size() <= checkedFirst {
+	if err != nil || info.Size() <= maxOfferVerifySize {
 		return l.Open(ctx, key)
 	}
 	f, err := l.root.Open(file)
 	if err != nil {
-		return l.Open(ctx, key) // which says why
+		return l.Open(ctx, key) // which reports the cause
 	}
 	return f, info.Size(), nil
 }
 
-// Has looks without reading: the content may still turn out to be damaged.
+// Has reports whether a blob exists, without reading it. The content may still turn out to be
+// corrupt.
 func (l *Local) Has(_ context.Context, key string) (bool, error) {
 	if err := CheckKey(key); err != nil {
 		return false, err
 	}
-	_, file := place(key)
+	_, file := blobPath(key)
 	info, err := l.root.Lstat(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -257,11 +259,11 @@ func (l *Local) Has(_ context.Context, key string) (bool, error) {
 	return info.Mode().IsRegular(), nil
 }
 
-// Path names the file of a blob, checked now, for a process that only reads it.
+// Path verifies a blob and returns the path of its file, for a process that only reads it.
 func (l *Local) Path(ctx context.Context, key string) (string, error) {
 	if err := l.verify(ctx, key); err != nil {
 		return "", err
 	}
-	_, file := place(key)
+	_, file := blobPath(key)
 	return filepath.Join(l.dir, file), nil
 }

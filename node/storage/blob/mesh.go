@@ -17,44 +17,47 @@ import (
 )
 
 const (
-	copies     = 3
-	fetchFor   = 30 * time.Second // a missing holder is waited for, not a transfer that moves
-	retryFirst = 100 * time.Millisecond
-	retryMax   = 2 * time.Second
-	patience   = 5 * time.Second // a peer that moves no byte for so long is given up
+	replicationFactor = 3
+	fetchTimeout      = 30 * time.Second // limits the wait for a missing holder, not a transfer that is making progress
+	retryFirst        = 100 * time.Millisecond
+	retryMax          = 2 * time.Second
+	peerTimeout       = 5 * time.Second // a peer that transfers no bytes for this long is abandoned
 )
 
-// Peers is how a Mesh reaches the other nodes. Nodes are named by node id; a
-// peer's handlers work on its Local store. All calls end with their context.
+// Peers is how a Mesh reaches the other nodes. Nodes are addressed by id, and a peer's handlers
+// operate on its Local store. All calls return when their context is done.
 type Peers interface {
-	// Live lists the members that are not gone, this node among them.
+	// Live returns the members that are not gone, including this node.
 	Live() []string
-	// VotersMajority is the number of voters that a committed entry is on at least.
+	// VotersMajority returns the minimum number of voters that store a committed entry.
 	VotersMajority() int
-	// Put returns nil only after the node has the content on its disk. open
-	// may be called again for another try.
+	// Put returns nil only after the node has the content on disk. open may be called again for a
+	// retry.
 	Put(ctx context.Context, node, key string, open func() (io.ReadCloser, error)) error
-	// Get returns ErrNotFound, wrapped, if the node answered that it has none.
+	// Get returns an error that wraps ErrNotFound if the node responds that it does not have the
+	// blob.
 	Get(ctx context.Context, node, key string) (io.ReadCloser, error)
 }
 
-// Beyond reads copies of blobs that are kept beside those of the nodes, when no node has one.
-type Beyond interface {
-	// Get returns ErrNotFound, wrapped, if there is none.
+// ExternalStore reads copies of blobs that are stored outside the nodes. It is used when no node
+// has a copy.
+type ExternalStore interface {
+	// Get returns an error that wraps ErrNotFound if there is no such blob.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
-	// Keeps tells whether a blob needs no copies on nodes, as it is kept there.
+	// Keeps reports whether a blob is stored externally and so needs no copies on nodes.
 	Keeps(ctx context.Context, key string) (bool, error)
 }
 
-// Config says what a Mesh reads and writes.
+// Config configures a Mesh.
 type Config struct {
 	Self  string // the id of this node
 	Local *Local
 	Peers Peers
 	Log   hclog.Logger
-	// Beyond is read when no node has a blob. It may be nil.
-	Beyond Beyond
-	// Leaving tells which nodes get no copies, because they are being removed. Their blobs are read and copied to others. It may be nil.
+	// Beyond is the external storage that is read when no node has a blob. It may be nil.
+	Beyond ExternalStore
+	// Leaving reports whether a node is being removed. Such a node receives no copies, but its
+	// blobs are still read and copied to other nodes. Leaving may be nil.
 	Leaving func(node string) bool
 }
 
@@ -71,18 +74,20 @@ type fetch struct {
 	err  error
 }
 
-// tries bounds how often a blob is stored again if the disk does not return what was written.
-const tries = 3
+// maxFetchAttempts limits how often a blob is stored again if the disk does not return what was
+// written.
+const maxFetchAttempts = 3
 
 var _ Store = (*Mesh)(nil)
 
-// NewMesh starts nothing: all work is done in the calls.
+// NewMesh returns a Mesh. It starts no background work.
 func NewMesh(c Config) *Mesh {
 	c.Log = c.Log.Named("blob")
 	return &Mesh{Config: c, fetching: map[string]*fetch{}}
 }
 
-// Rank orders nodes for a key, the same everywhere: the first ones hold it.
+// Rank orders nodes for a key by rendezvous hashing, identically on every node. The first nodes are
+// the key's holders.
 func Rank(key string, nodes []string) []string {
 	type scored struct {
 		node  string
@@ -102,69 +107,70 @@ func Rank(key string, nodes []string) []string {
 	return slices.Compact(out)
 }
 
-// Put stores content here and on min(3, live) nodes, never fewer than a
-// majority of the voters. It waits for them as long as ctx allows, then
-// returns ErrShort with the reason.
+// Put stores content locally and on min(3, live) nodes, but never on fewer than a majority of the
+// voters. It waits for them until ctx is done, and then returns ErrUnderReplicated with the reason.
 func (m *Mesh) Put(ctx context.Context, r io.Reader) (string, int64, error) {
 	key, size, err := m.Local.Put(ctx, r)
 	if err != nil {
 		return "", 0, err
 	}
-	return key, size, m.spread(ctx, key, size)
+	return key, size, m.replicate(ctx, key, size)
 }
 
-// PutKey is Put for content that must have this key.
+// PutKey is like Put, for content that must have the given key.
 func (m *Mesh) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	got, size, err := m.Local.put(ctx, key, m.Local.roomy(r, false))
+	got, size, err := m.Local.put(ctx, key, m.Local.withSpaceCheck(r, false))
 	if err != nil {
 		return err
 	}
-	return m.spread(ctx, got, size)
+	return m.replicate(ctx, got, size)
 }
 
-// Open reads the blob here, else from its holders, else from any member. It tries for 30 seconds. A fetched copy is checked and stays here.
+// Open reads a blob from the local store, falling back to its holders and then to any member. It
+// retries for 30 seconds. A fetched copy is verified and kept locally.
 func (m *Mesh) Open(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	for try := 1; ; try++ {
 		r, size, err := m.Local.Open(ctx, key)
 		if err == nil {
 			m.Local.leases.renew(key) // so that the blob stays for the next reader
 		}
-		if err == nil || try > tries {
+		if err == nil || try > maxFetchAttempts {
 			return r, size, err
 		}
-		if err := m.bring(ctx, key, err); err != nil {
+		if err := m.fetchShared(ctx, key, err); err != nil {
 			return nil, 0, err
 		}
 	}
 }
 
-// Path is Open for a process of this node: a file that it may only read.
+// Path is like Open, but returns the path of a read-only file, for a process on this node.
 func (m *Mesh) Path(ctx context.Context, key string) (string, error) {
 	for try := 1; ; try++ {
 		path, err := m.Local.Path(ctx, key)
 		if err == nil {
 			m.Local.leases.renew(key)
 		}
-		if err == nil || try > tries {
+		if err == nil || try > maxFetchAttempts {
 			return path, err
 		}
-		if err := m.bring(ctx, key, err); err != nil {
+		if err := m.fetchShared(ctx, key, err); err != nil {
 			return "", err
 		}
 	}
 }
 
-// Has asks every member once and does not wait for those that are away, so it answers quickly where Open would try again.
+// Has reports whether a blob exists. It asks every member once and does not wait for those that are
+// away, so it returns quickly where Open would retry.
 func (m *Mesh) Has(ctx context.Context, key string) (bool, error) {
 	ok, err := m.Local.Has(ctx, key)
 	if ok || err != nil {
 		return ok, err
 	}
-	err = m.round(key, func(node string) error {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+	err = m.tryEachPeer(key, func(node string) error {
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
 		r, err := m.Peers.Get(ctx, node, key)
 		if err != nil {
@@ -174,8 +180,8 @@ func (m *Mesh) Has(ctx context.Context, key string) (bool, error) {
 		return nil
 	})
 	if err != nil {
-		if has, beyond := m.isBeyond(ctx, key); has || beyond != nil {
-			return has, beyond
+		if has, externalErr := m.hasExternal(ctx, key); has || externalErr != nil {
+			return has, externalErr
 		}
 	}
 	if errors.Is(err, ErrNotFound) {
@@ -184,8 +190,8 @@ func (m *Mesh) Has(ctx context.Context, key string) (bool, error) {
 	return err == nil, err
 }
 
-// isBeyond tells whether a blob is beyond the nodes.
-func (m *Mesh) isBeyond(ctx context.Context, key string) (bool, error) {
+// hasExternal reports whether a blob is in external storage.
+func (m *Mesh) hasExternal(ctx context.Context, key string) (bool, error) {
 	if m.Beyond == nil {
 		return false, nil
 	}
@@ -199,8 +205,9 @@ func (m *Mesh) isBeyond(ctx context.Context, key string) (bool, error) {
 	return true, r.Close()
 }
 
-// bring fetches a copy after the local one failed with cause. One caller fetches, and the others that want the same key wait for it.
-func (m *Mesh) bring(ctx context.Context, key string, cause error) error {
+// fetchShared fetches a copy after reading the local one has failed with cause. Concurrent callers
+// for the same key share one fetch.
+func (m *Mesh) fetchShared(ctx context.Context, key string, cause error) error {
 	if errors.Is(cause, ErrBadKey) || ctx.Err() != nil {
 		return cause
 	}
@@ -211,7 +218,7 @@ func (m *Mesh) bring(ctx context.Context, key string, cause error) error {
 		select {
 		case <-f.done:
 			if errors.Is(f.err, context.Canceled) || errors.Is(f.err, context.DeadlineExceeded) {
-				return nil // it was that caller's time, not ours: look again
+				return nil // the other caller's context ended, not ours, so retry
 			}
 			return f.err
 		case <-ctx.Done():
@@ -233,12 +240,12 @@ func (m *Mesh) bring(ctx context.Context, key string, cause error) error {
 }
 
 func (m *Mesh) fetch(ctx context.Context, key string) error {
-	limit, cancel := context.WithTimeout(ctx, fetchFor)
+	limit, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	for wait := retryFirst; ; wait = min(2*wait, retryMax) {
 		err := m.fetchRound(ctx, key)
 		if err != nil && m.Beyond != nil {
-			err = m.fromBeyond(ctx, key, err)
+			err = m.fetchExternal(ctx, key, err)
 		}
 		if err == nil {
 			return nil
@@ -252,8 +259,8 @@ func (m *Mesh) fetch(ctx context.Context, key string) error {
 	}
 }
 
-// round asks the holders, then all others, until one succeeds.
-func (m *Mesh) round(key string, ask func(node string) error) error {
+// tryEachPeer calls ask for the holders of key, then for all other nodes, until one call succeeds.
+func (m *Mesh) tryEachPeer(key string, ask func(node string) error) error {
 	var failed []error
 	for _, node := range Rank(key, m.Peers.Live()) {
 		if node == m.Self {
@@ -267,18 +274,19 @@ func (m *Mesh) round(key string, ask func(node string) error) error {
 			failed = append(failed, fmt.Errorf("node %s: %w", node, err))
 		}
 	}
-	return nowhere(key, failed)
+	return noCopyError(key, failed)
 }
 
-// nowhere is the error if no node had the blob. failed are the errors of nodes that may have it.
-func nowhere(key string, failed []error) error {
+// noCopyError returns the error for a blob that no node provided. failed holds the errors of nodes
+// that may have it.
+func noCopyError(key string, failed []error) error {
 	if len(failed) == 0 {
 		return notFound(key)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnavailable, key, errors.Join(failed...))
 }
 
-// Content reads a small blob whole.
+// Content reads a small blob into memory.
 func Content(ctx context.Context, s Store, key string, limit int64) ([]byte, error) {
 	r, size, err := s.Open(ctx, key)
 	if err != nil {
@@ -288,6 +296,6 @@ func Content(ctx context.Context, s Store, key string, limit int64) ([]byte, err
 		return nil, errors.Join(fmt.Errorf("blob %s has %d bytes, at most %d can be taken here", key, size, limit), r.Close())
 	}
 	var buf bytes.Buffer
-	_, err = buf.ReadFrom(&reader{ctx, r})
+	_, err = buf.ReadFrom(&contextReader{ctx, r})
 	return buf.Bytes(), errors.Join(err, r.Close())
 }

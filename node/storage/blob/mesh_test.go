@@ -153,7 +153,7 @@ func TestTransferThatMovesIsNotCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		got, err := Content(t.Context(), m.store("n0"), key, 100)
-		if took := time.Since(begin); err != nil || !bytes.Equal(got, content) || took < fetchFor {
+		if took := time.Since(begin); err != nil || !bytes.Equal(got, content) || took < fetchTimeout {
 			t.Errorf("%q %v after %s", got, err, took)
 		}
 	})
@@ -181,7 +181,7 @@ func TestNumberOfCopies(t *testing.T) {
 	for _, c := range []struct{ live, majority, want int }{
 		{1, 0, 1}, {1, 1, 1}, {2, 1, 2}, {2, 2, 2}, {3, 2, 3}, {7, 3, 3}, {7, 4, 4}, {1, 2, 2}, {2, 3, 3},
 	} {
-		if got := needed(c.live, c.majority); got != c.want {
+		if got := requiredCopies(c.live, c.majority); got != c.want {
 			t.Errorf("%d live, majority %d: %d copies, want %d", c.live, c.majority, got, c.want)
 		}
 	}
@@ -232,7 +232,7 @@ func TestBelowMajorityWaitsAndSaysWhy(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, _, err := m.store("n0").Put(ctx, strings.NewReader("content"))
-		if !errors.Is(err, ErrShort) || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, errAway) ||
+		if !errors.Is(err, ErrUnderReplicated) || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, errAway) ||
 			!strings.Contains(err.Error(), "is on 1 of 2 nodes") || !strings.Contains(err.Error(), "node n2") {
 			t.Errorf("got %v", err)
 		}
@@ -249,7 +249,8 @@ func TestBelowMajorityWaitsAndSaysWhy(t *testing.T) {
 	})
 }
 
-// TestSlowNodeIsNotWaitedFor: a holder hangs; with more nodes another takes the copy, with three its death does.
+// TestSlowNodeIsNotWaitedFor: a holder hangs; with more nodes another takes the copy, with three
+// its death does.
 func TestSlowNodeIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 6} {
@@ -294,7 +295,7 @@ func TestReadFromWhoeverHasIt(t *testing.T) {
 		if err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%q %v", got, err)
 		}
-		if took := time.Since(begin); took > patience+time.Second {
+		if took := time.Since(begin); took > peerTimeout+time.Second {
 			t.Errorf("read after %s", took)
 		}
 		if !slices.Contains(m.on(key), reader) {
@@ -317,7 +318,7 @@ func TestMissingHolderIsTriedForHalfAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		_, _, err := m.store("n0").Open(t.Context(), key)
-		if took := time.Since(begin); !errors.Is(err, ErrNotFound) || took != fetchFor || !strings.Contains(err.Error(), "blob not found: "+key) {
+		if took := time.Since(begin); !errors.Is(err, ErrNotFound) || took != fetchTimeout || !strings.Contains(err.Error(), "blob not found: "+key) {
 			t.Errorf("%v after %s", err, took)
 		}
 		m.set("n1", errAway)

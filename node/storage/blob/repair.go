@@ -14,19 +14,20 @@ import (
 )
 
 const (
-	// askAtOnce is about how many keys a peer is asked at once.
-	askAtOnce = 500
-	// scrubRate is how many bytes a second Scrub reads at most.
+	// keyBatchSize is the approximate number of keys in one request to a peer.
+	keyBatchSize = 500
+	// scrubRate is the maximum number of bytes per second that Scrub reads.
 	scrubRate = 20 << 20
 )
 
-// Keys walks the keys of the local blobs, in no particular order. If the walk cannot continue, it ends with an error.
+// Keys returns an iterator over the keys of the local blobs, in no particular order. If the walk
+// fails, it ends with an error.
 func (l *Local) Keys() iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		err := fs.WalkDir(l.root.FS(), blobDir, func(file string, d fs.DirEntry, err error) error {
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
-				return nil // it has gone meanwhile
+				return nil // removed in the meantime
 			case err != nil:
 				return err
 			case file == tmpDir:
@@ -46,39 +47,40 @@ func (l *Local) Keys() iter.Seq2[string, error] {
 	}
 }
 
-// Repaired is the result of Repair.
-type Repaired struct {
-	Looked int   // blobs that are here
+// RepairResult is the result of Repair.
+type RepairResult struct {
+	Looked int   // local blobs examined
 	Copied int   // copies made on other nodes
 	Failed int   // copies that could not be made
-	Err    error // of the last of these
+	Err    error // the last failure
 }
 
 // Missing asks a node which of the keys it does not have.
 type Missing func(ctx context.Context, node string, keys []string) ([]string, error)
 
-// Repair finds out which nodes have copies of the blobs that are here, and makes the missing ones on the nodes that are to hold them. Copies are missing
-// if nodes have left or joined. Of the nodes that have a blob, the first in its order makes the copies. A blob that is kept beyond the nodes and is not
+// Repair checks which nodes have copies of the local blobs, and creates the missing copies on the
+// blobs' holders. Copies are missing after nodes have left or joined. Of the nodes that have a
+// blob, the highest-ranked one makes the copies. A blob that is kept in external storage and is not
 // leased needs none.
-func (m *Mesh) Repair(ctx context.Context, ask Missing) (r Repaired, err error) {
-	var some []string
+func (m *Mesh) Repair(ctx context.Context, ask Missing) (r RepairResult, err error) {
+	var batch []string
 	for key, err := range m.Local.Keys() {
 		if err != nil {
 			return r, err
 		}
-		if some = append(some, key); len(some) == askAtOnce {
-			m.repairSome(ctx, ask, some, &r)
-			some = some[:0]
+		if batch = append(batch, key); len(batch) == keyBatchSize {
+			m.repairBatch(ctx, ask, batch, &r)
+			batch = batch[:0]
 		}
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
 	}
-	m.repairSome(ctx, ask, some, &r)
+	m.repairBatch(ctx, ask, batch, &r)
 	return r, ctx.Err()
 }
 
-func (m *Mesh) repairSome(ctx context.Context, ask Missing, keys []string, r *Repaired) {
+func (m *Mesh) repairBatch(ctx context.Context, ask Missing, keys []string, r *RepairResult) {
 	r.Looked += len(keys)
 	asked, holders := map[string][]string{}, map[string][]string{}
 	for _, key := range keys {
@@ -90,11 +92,11 @@ func (m *Mesh) repairSome(ctx context.Context, ask Missing, keys []string, r *Re
 			}
 		}
 	}
-	missing, silent := map[string]map[string]bool{}, map[string]bool{}
+	missing, unresponsive := map[string]map[string]bool{}, map[string]bool{}
 	for node, keys := range asked {
 		lacks, err := ask(ctx, node, keys)
 		if err != nil {
-			silent[node] = true // it did not answer, so its copies are checked next time
+			unresponsive[node] = true // its copies are checked in the next repair
 			r.Failed, r.Err = r.Failed+1, fmt.Errorf("node %s: %w", node, err)
 			continue
 		}
@@ -104,12 +106,12 @@ func (m *Mesh) repairSome(ctx context.Context, ask Missing, keys []string, r *Re
 		}
 	}
 	for _, key := range keys {
-		m.repairOne(ctx, key, holders[key], func(node string) (lacks, known bool) { return missing[node][key], !silent[node] }, r)
+		m.repairOne(ctx, key, holders[key], func(node string) (lacks, known bool) { return missing[node][key], !unresponsive[node] }, r)
 	}
 }
 
-// repairOne makes the copies of one blob, unless another holder that has it comes before this node.
-func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lacks func(node string) (lacks, known bool), r *Repaired) {
+// repairOne creates the missing copies of one blob, unless a higher-ranked holder has it.
+func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lacks func(node string) (lacks, known bool), r *RepairResult) {
 	for _, node := range holders {
 		if node == m.Self {
 			break
@@ -123,7 +125,7 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 		if lacking, known := lacks(node); node == m.Self || !known || !lacking || ctx.Err() != nil {
 			continue
 		}
-		if !asked && m.keptBeyond(ctx, key) {
+		if !asked && m.keptExternally(ctx, key) {
 			return
 		}
 		asked = true
@@ -138,8 +140,9 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 	}
 }
 
-// keptBeyond tells whether a blob needs no copies on nodes.
-func (m *Mesh) keptBeyond(ctx context.Context, key string) bool {
+// keptExternally reports whether a blob needs no copies on nodes, because it is in external storage
+// and not leased.
+func (m *Mesh) keptExternally(ctx context.Context, key string) bool {
 	if m.Beyond == nil || m.Local.leased(key) {
 		return false
 	}
@@ -147,8 +150,8 @@ func (m *Mesh) keptBeyond(ctx context.Context, key string) bool {
 	return err == nil && keeps
 }
 
-// Scrub reads all local blobs once, slowly, and fetches damaged ones again. It returns how many were damaged, and of how many no other node has a whole
-// copy.
+// Scrub reads all local blobs once, at a limited rate, and refetches the corrupt ones. It returns
+// how many were corrupt, and for how many of those no other node has an intact copy.
 func (m *Mesh) Scrub(ctx context.Context) (damaged, lost int, err error) {
 	for key, err := range m.Local.Keys() {
 		if err != nil {
@@ -165,7 +168,7 @@ func (m *Mesh) Scrub(ctx context.Context) (damaged, lost int, err error) {
 		default:
 			damaged++
 			m.Log.Error("a blob is damaged on this node's disk", "blob", key, "error", err)
-			if err := m.bring(ctx, key, err); err != nil {
+			if err := m.fetchShared(ctx, key, err); err != nil {
 				lost++
 				m.Log.Error("no whole copy of a damaged blob was found", "blob", key, "error", err)
 			}
@@ -177,7 +180,7 @@ func (m *Mesh) Scrub(ctx context.Context) (damaged, lost int, err error) {
 	return damaged, lost, nil
 }
 
-// Missing gives the keys of which there is no blob here.
+// Missing returns the keys whose blobs are not stored locally.
 func (l *Local) Missing(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		has, err := l.Has(ctx, key)

@@ -87,7 +87,7 @@ func TestOneHolderMakesTheCopies(t *testing.T) {
 	made := 0
 	for _, n := range []string{"n0", "n2"} { // both see that it is missing
 		asked := map[string]bool{"n3": true}
-		var r Repaired
+		var r RepairResult
 		m.store(n).repairOne(t.Context(), key, Rank(key, []string{"n0", "n2", "n3"}), func(node string) (bool, bool) { return asked[node], true }, &r)
 		made += r.Copied
 	}
@@ -108,7 +108,7 @@ func TestScrubReplacesWhatIsDamaged(t *testing.T) {
 		keys = append(keys, key)
 	}
 	rot := func(node, key string) {
-		_, file := place(key)
+		_, file := blobPath(key)
 		at := filepath.Join(m.stores[node].dir, file)
 		if err := os.Chmod(at, 0o600); err != nil {
 			t.Fatal(err)

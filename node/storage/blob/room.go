@@ -7,38 +7,38 @@ import (
 	"syscall"
 )
 
-// roomEvery is the number of bytes between two checks.
-const roomEvery = 4 << 20
+// spaceCheckBytes is the number of bytes read between two checks of free disk space.
+const spaceCheckBytes = 4 << 20
 
-// roomy reads as long as the disk has room for the content.
-type roomy struct {
+// spaceCheckReader is a reader that fails once the disk has no space for the content.
+type spaceCheckReader struct {
 	r    io.Reader
 	room func() error
-	left int // bytes until the next look
+	left int // bytes until the next check
 }
 
-func (r *roomy) Read(b []byte) (int, error) {
+func (r *spaceCheckReader) Read(b []byte) (int, error) {
 	if r.left <= 0 {
 		if err := r.room(); err != nil {
 			return 0, err
 		}
-		r.left = roomEvery
+		r.left = spaceCheckBytes
 	}
 	n, err := r.r.Read(b)
 	r.left -= n
 	return n, err
 }
 
-// roomy gives r as long as there is room.
-func (l *Local) roomy(r io.Reader, own bool) io.Reader {
+// withSpaceCheck wraps r so that reads fail once the disk has no space.
+func (l *Local) withSpaceCheck(r io.Reader, own bool) io.Reader {
 	if l.room == nil {
 		return r
 	}
-	return &roomy{r: r, room: func() error { return l.room(own) }}
+	return &spaceCheckReader{r: r, room: func() error { return l.room(own) }}
 }
 
-// full wraps an error that a full disk has caused in ErrFull.
-func full(err error) error {
+// wrapDiskFull wraps err in ErrFull if a full disk caused it.
+func wrapDiskFull(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}

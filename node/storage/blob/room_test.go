@@ -46,7 +46,7 @@ func TestAFullDiskTakesNothing(t *testing.T) {
 		}
 		return nil
 	}
-	large := bytes.Repeat([]byte("v"), 5*roomEvery)
+	large := bytes.Repeat([]byte("v"), 5*spaceCheckBytes)
 	if _, _, err := l.Put(t.Context(), bytes.NewReader(large)); !errors.Is(err, ErrFull) {
 		t.Errorf("%v", err)
 	}
@@ -57,7 +57,8 @@ func TestAFullDiskTakesNothing(t *testing.T) {
 	}
 }
 
-// A node without room counts as little as one that is gone: the others hold what they would without it.
+// A node without room counts as little as one that is gone: the others hold what they would without
+// it.
 func TestOthersHoldWhatAFullNodeDoesNot(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -72,10 +73,10 @@ func TestOthersHoldWhatAFullNodeDoesNot(t *testing.T) {
 	}
 	full("n2")
 	began := time.Now()
-	if _, _, err := m.store("n0").Put(t.Context(), strings.NewReader("two")); !errors.Is(err, ErrFull) || !errors.Is(err, ErrShort) {
+	if _, _, err := m.store("n0").Put(t.Context(), strings.NewReader("two")); !errors.Is(err, ErrFull) || !errors.Is(err, ErrUnderReplicated) {
 		t.Errorf("%v", err)
 	}
-	if time.Since(began) > patience {
+	if time.Since(began) > peerTimeout {
 		t.Error("room on the disks is waited for")
 	}
 }

@@ -11,51 +11,53 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
-// spread copies a local blob to enough nodes. If some fail, it uses other nodes, and when the members change, it starts again.
-func (m *Mesh) spread(ctx context.Context, key string, size int64) error {
+// replicate copies a local blob to enough nodes. It falls back to other nodes if some fail, and
+// starts over when the membership changes.
+func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
 	have := map[string]bool{m.Self: true}
-	told := false
+	warned := false
 	for wait := retryFirst; ; wait = min(2*wait, retryMax) {
-		short := m.spreadRound(ctx, key, size, have)
-		if short == nil || errors.Is(short, ErrFull) {
-			return short // that disks have room again may take long
+		roundErr := m.replicateRound(ctx, key, size, have)
+		if roundErr == nil || errors.Is(roundErr, ErrFull) {
+			return roundErr // full disks may stay full for a long time
 		}
-		if !told && ctx.Err() == nil {
-			m.Log.Warn("a blob waits for more copies", "blob", key, "error", short)
-			told = true
+		if !warned && ctx.Err() == nil {
+			m.Log.Warn("a blob waits for more copies", "blob", key, "error", roundErr)
+			warned = true
 		}
 		if !clock.Pause(ctx, wait) {
-			return fmt.Errorf("%w: %w", short, ctx.Err())
+			return fmt.Errorf("%w: %w", roundErr, ctx.Err())
 		}
 	}
 }
 
-// needed is the number of copies: as many as there are nodes, at most three,
-// but never fewer than a committed entry has.
-func needed(live, majority int) int { return max(min(copies, live), majority, 1) }
+// requiredCopies returns the number of copies that a blob needs: one per node, at most three, but
+// never fewer than a committed entry has.
+func requiredCopies(live, majority int) int { return max(min(replicationFactor, live), majority, 1) }
 
-type answer struct {
+type copyResult struct {
 	node string
 	err  error
 }
 
-// A copy that takes longer than hedgeAfter is not waited for alone. slowest is the speed below which a peer counts as stuck.
+// A copy that takes longer than hedgeAfter is hedged with a copy to another node. minTransferRate
+// is the rate, in bytes per second, below which a peer counts as stuck.
 const (
-	hedgeAfter = 500 * time.Millisecond
-	slowest    = 1 << 20
+	hedgeAfter      = 500 * time.Millisecond
+	minTransferRate = 1 << 20
 )
 
-// spreadRound asks the first nodes of the key's order at once, and the next
-// one for each that fails or is slow. It returns why there are too few copies.
-func (m *Mesh) spreadRound(ctx context.Context, key string, size int64, have map[string]bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience+time.Duration(size/slowest)*time.Second)
+// replicateRound copies a blob concurrently to the highest-ranked nodes for key, and to the next
+// node for each one that fails or is slow. If there are too few copies, it returns the reason.
+func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have map[string]bool) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*peerTimeout+time.Duration(size/minTransferRate)*time.Second)
 	defer cancel()
 	hedge := time.NewTicker(hedgeAfter)
 	defer hedge.Stop()
 	live, need := m.targets(key)
-	answers := make(chan answer, len(live))
+	answers := make(chan copyResult, len(live))
 	next, busy, good, slow := 0, 0, 0, 0
-	var failed, fulls []error
+	var failed, fullErrs []error
 	for good < need {
 		for next < len(live) && good+busy < need+slow {
 			node := live[next]
@@ -65,7 +67,7 @@ func (m *Mesh) spreadRound(ctx context.Context, key string, size int64, have map
 				continue
 			}
 			busy++
-			go func() { answers <- answer{node, m.copyTo(ctx, node, key)} }()
+			go func() { answers <- copyResult{node, m.copyTo(ctx, node, key)} }()
 		}
 		if busy == 0 {
 			break
@@ -75,9 +77,9 @@ func (m *Mesh) spreadRound(ctx context.Context, key string, size int64, have map
 			busy--
 			if a.err != nil {
 				err := fmt.Errorf("node %s: %w", a.node, a.err)
-				if errors.Is(err, ErrFull) { // it counts as a node that is gone
-					fulls = append(fulls, err)
-					need = needed(len(live)-len(fulls), m.Peers.VotersMajority())
+				if errors.Is(err, ErrFull) { // a full node counts as gone
+					fullErrs = append(fullErrs, err)
+					need = requiredCopies(len(live)-len(fullErrs), m.Peers.VotersMajority())
 				} else {
 					failed = append(failed, err)
 				}
@@ -87,27 +89,28 @@ func (m *Mesh) spreadRound(ctx context.Context, key string, size int64, have map
 			good++
 		case <-hedge.C:
 			slow++
-			again, _ := m.targets(key) // a node that does not answer may be gone by now
-			need = needed(len(again)-len(fulls), m.Peers.VotersMajority())
+			again, _ := m.targets(key) // an unresponsive node may be gone by now
+			need = requiredCopies(len(again)-len(fullErrs), m.Peers.VotersMajority())
 		}
 	}
 	if good >= need {
 		return nil
 	}
-	why := fmt.Errorf("%w: %s is on %d of %d nodes, %d are live", ErrShort, key, good, need, len(live))
+	why := fmt.Errorf("%w: %s is on %d of %d nodes, %d are live", ErrUnderReplicated, key, good, need, len(live))
 	switch {
-	case len(failed) > 0: // these failures may end soon
-		for _, err := range fulls {
+	case len(failed) > 0: // these failures may be transient
+		for _, err := range fullErrs {
 			failed = append(failed, errors.New(err.Error()))
 		}
 		return fmt.Errorf("%w: %w", why, errors.Join(failed...))
-	case len(fulls) > 0:
-		return fmt.Errorf("%w: %w", why, errors.Join(fulls...))
+	case len(fullErrs) > 0:
+		return fmt.Errorf("%w: %w", why, errors.Join(fullErrs...))
 	}
 	return why
 }
 
-// targets lists the live nodes that keep copies in the key's order, and how many copies there must be.
+// targets returns the live nodes that can hold copies, in rank order for key, and the required
+// number of copies.
 func (m *Mesh) targets(key string) (live []string, need int) {
 	live = m.Peers.Live()
 	if m.Leaving != nil {
@@ -117,7 +120,7 @@ func (m *Mesh) targets(key string) (live []string, need int) {
 	if !slices.Contains(live, m.Self) {
 		live = append(live, m.Self)
 	}
-	return live, needed(len(live), m.Peers.VotersMajority())
+	return live, requiredCopies(len(live), m.Peers.VotersMajority())
 }
 
 func (m *Mesh) copyTo(ctx context.Context, node, key string) error {

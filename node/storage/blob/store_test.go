@@ -197,7 +197,7 @@ func FuzzKeys(f *testing.F) {
 		if CheckKey(key) != nil {
 			return
 		}
-		dir, file := place(key)
+		dir, file := blobPath(key)
 		if !filepath.IsLocal(file) || filepath.Dir(file) != dir || strings.Count(file, "/") != 3 || strings.Contains(file, "..") {
 			t.Errorf("%q is placed at %q", key, file)
 		}

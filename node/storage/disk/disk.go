@@ -1,4 +1,4 @@
-// Package disk keeps room on the disk of a node for the state.
+// Package disk reserves space on a node's disk for the state.
 package disk
 
 import (
@@ -13,21 +13,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskLook is how long the measured free space is used.
-const diskLook = 100 * time.Millisecond
+// freeSpaceTTL is how long a measurement of free space is cached.
+const freeSpaceTTL = 100 * time.Millisecond
 
-// Disk keeps room for the state: it refuses blobs, archive files and log lines before they take the rest of the disk.
+// Disk reserves space for the state: it refuses blobs, archive files and log lines before they fill
+// the disk.
 type Disk struct {
 	node, dir string
 	Reserve   int64                 // bytes that stay free for the state
-	Free      func() (int64, error) // bytes; statfs, but in tests
+	Free      func() (int64, error) // free bytes; uses statfs except in tests
 
-	mu   sync.Mutex // guards the next two
-	left int64
-	seen time.Time
+	mu         sync.Mutex // guards the next two
+	left       int64
+	measuredAt time.Time
 }
 
-// New watches the disk of a directory.
+// New returns a Disk that monitors the file system containing dir.
 func New(node, dir string, reserve int64) *Disk {
 	return &Disk{node: node, dir: dir, Reserve: reserve, Free: func() (int64, error) {
 		var s unix.Statfs_t
@@ -38,7 +39,8 @@ func New(node, dir string, reserve int64) *Disk {
 	}}
 }
 
-// Unsafe says why a data directory should not lie on a file system of that kind, "" if it may.
+// Unsafe returns the reason why a data directory should not be on a file system of the given kind,
+// or "" if it may be.
 func Unsafe(dir, kind string) string {
 	if kind != "NFS" && kind != "SMB" {
 		return ""
@@ -46,16 +48,17 @@ func Unsafe(dir, kind string) string {
 	return fmt.Sprintf("the data directory %s is on %s, where locks and written data may get lost: name one on a local disk with --data-dir", dir, kind)
 }
 
-// Room returns blob.ErrFull if there is no room beside the reserve. The own work of this node may take half of the reserve.
-func (d *Disk) Room(own bool) error {
+// CheckSpace returns blob.ErrFull if no space is free beyond the reserve. This node's own work may
+// use half of the reserve.
+func (d *Disk) CheckSpace(own bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if time.Since(d.seen) >= diskLook {
+	if time.Since(d.measuredAt) >= freeSpaceTTL {
 		left, err := d.Free()
 		if err != nil {
 			return nil // the write will give the error
 		}
-		d.left, d.seen = left, time.Now()
+		d.left, d.measuredAt = left, time.Now()
 	}
 	if d.left >= d.Reserve || own && d.left >= d.Reserve/2 {
 		return nil
@@ -64,15 +67,16 @@ func (d *Disk) Room(own bool) error {
 		humanize.IBytes(uint64(d.left)), d.dir, humanize.IBytes(uint64(d.Reserve)))
 }
 
-// WhileRoom gives a context that ends when there is no room for what this node's own work needs. done has to be called.
-func (d *Disk) WhileRoom(ctx context.Context) (roomy context.Context, done func()) {
-	roomy, cancel := context.WithCancelCause(ctx)
+// CancelWhenFull returns a context that is cancelled when there is no space left for this node's
+// own work. The caller must call done.
+func (d *Disk) CancelWhenFull(ctx context.Context) (watched context.Context, done func()) {
+	watched, cancel := context.WithCancelCause(ctx)
 	go func() {
-		for ok := true; ok; ok = clock.Pause(roomy, diskLook) {
-			if err := d.Room(true); err != nil {
+		for ok := true; ok; ok = clock.Pause(watched, freeSpaceTTL) {
+			if err := d.CheckSpace(true); err != nil {
 				cancel(err)
 			}
 		}
 	}()
-	return roomy, func() { cancel(nil) }
+	return watched, func() { cancel(nil) }
 }

@@ -27,24 +27,24 @@ func TestTheReserveIsKept(t *testing.T) {
 		left        int64
 		others, own bool // may be written
 	}{{100, true, true}, {80, true, true}, {79, false, true}, {40, false, true}, {39, false, false}, {0, false, false}} {
-		left, d.seen = c.left, time.Time{}
-		if others, own := d.Room(false), d.Room(true); (others == nil) != c.others || (own == nil) != c.own {
+		left, d.measuredAt = c.left, time.Time{}
+		if others, own := d.CheckSpace(false), d.CheckSpace(true); (others == nil) != c.others || (own == nil) != c.own {
 			t.Errorf("%d left: %v, %v", c.left, others, own)
 		}
 	}
-	if err := d.Room(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B left in /data and keeps 80 B (--disk-reserve)") {
+	if err := d.CheckSpace(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B left in /data and keeps 80 B (--disk-reserve)") {
 		t.Errorf("%v", err)
 	}
 	left = 100
-	if d.Room(false) == nil {
+	if d.CheckSpace(false) == nil {
 		t.Error("the disk is looked at for every byte")
 	}
-	d.seen, failed = time.Time{}, errors.New("no such disk")
-	if err := d.Room(false); err != nil {
+	d.measuredAt, failed = time.Time{}, errors.New("no such disk")
+	if err := d.CheckSpace(false); err != nil {
 		t.Errorf("a disk that cannot be looked at: %v", err)
 	}
-	left, d.seen, failed = 0, time.Time{}, nil
-	ctx, done := d.WhileRoom(t.Context())
+	left, d.measuredAt, failed = 0, time.Time{}, nil
+	ctx, done := d.CancelWhenFull(t.Context())
 	defer done()
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), blob.ErrFull) {
 		t.Errorf("what fills the disk is ended because of %v", context.Cause(ctx))

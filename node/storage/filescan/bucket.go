@@ -14,7 +14,8 @@ func (l *Listing) AddBucket(ctx context.Context, p Pattern, bucket *s3.Bucket) e
 	if err := l.list(ctx, p, bucket, prefix, len(p.parts) > 1); err != nil {
 		return err
 	}
-	// A marker need not share the prefix: _SUCCESS does not, and a.done lacks the extension of a.csv.
+	// A marker need not share the prefix: _SUCCESS does not, and a.done lacks the extension of
+	// a.csv.
 	if marker := l.source.Marker; marker != "" {
 		if !marksTree(marker) {
 			marker = stem(prefix)

@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// Of a file above maxHashed bytes, only so many blocks are hashed, unless the trigger has
-	// identity="content".
+	// For a file larger than maxHashed bytes, only a sample of blocks is hashed, unless the trigger
+	// has identity="content".
 	maxHashed, blocks, blockSize = 256 << 20, 64, 1 << 20
-	// A poll starts hashing files for hashTime, and files that already had their run for catchUpTime.
+	// A poll starts hashing files for up to hashTime, and already processed files for up to
+	// catchUpTime.
 	hashTime, catchUpTime = 10 * time.Second, time.Second
 )
 
@@ -25,10 +26,10 @@ var (
 	errChanged   = errors.New("the file has changed since it was listed")
 )
 
-// digest stands for the content of a file. The zero value means that it is unknown.
+// digest identifies the content of a file. The zero value means unknown.
 type digest [12]byte
 
-// The first byte of a digest says how it was made.
+// The first byte of a digest identifies how it was computed.
 const (
 	wholeDigest = 1 + iota
 	sampledDigest
@@ -42,7 +43,7 @@ func newDigest(method byte, sum []byte) (d digest) {
 	return d
 }
 
-// hasher makes the digests for one poll.
+// hasher computes the digests for one poll.
 type hasher struct {
 	source *state.Source
 	open   func(path string) (*os.File, error)
@@ -50,20 +51,20 @@ type hasher struct {
 }
 
 func (h *hasher) method(f File) byte {
-	if f.Size > maxHashed && !h.source.ByContent && !s3.Is(f.Path) {
+	if f.Size > maxHashed && !h.source.ByContent && !s3.IsURL(f.Path) {
 		return sampledDigest
 	}
 	return wholeDigest
 }
 
-// digest reads a file, unless the poll has already been reading files for longer than limit.
+// digest hashes a file, unless the poll has already been reading files for longer than limit.
 func (h *hasher) digest(f File, limit time.Duration) (digest, error) {
 	sum, method := sha256.New(), h.method(f)
 	fmt.Fprintln(sum, f.Size, f.ETag)
 	switch {
 	case f.ETag != "":
 		return newDigest(method, sum.Sum(nil)), nil
-	case s3.Is(f.Path):
+	case s3.IsURL(f.Path):
 		return digest{}, errors.New("the server lists it without an ETag")
 	case h.began.IsZero():
 		h.began = time.Now()

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-// The names that wildcards skip, in lower case.
+// Names that wildcards skip, in lowercase.
 var (
 	// systemDirectories are recycle bins, snapshots and work areas of file servers and programs.
 	systemDirectories = []string{
@@ -17,7 +17,8 @@ var (
 		"lost+found", "network trash folder", "recycler", "system volume information", "temporary items", "~snapshot",
 	}
 	systemFiles = []string{"desktop.ini", "ehthumbs.db", "icon\r", "thumbs.db"}
-	// temporarySuffixes end the names under which programs write files before they rename them.
+	// temporarySuffixes are the suffixes that programs give to files while writing them, before
+	// they rename them.
 	temporarySuffixes = []string{".part", ".partial", ".filepart", ".crdownload", ".opdownload", ".tmp", "._copying_", ".gstmp", ".!qb", "~"}
 )
 
@@ -49,11 +50,11 @@ type exclusion struct {
 	absolute bool
 }
 
-// ParseExclusions reads the patterns of exclude=.
+// ParseExclusions parses the patterns of exclude=.
 func ParseExclusions(texts []string) (all Exclusions, err error) {
 	for _, text := range texts {
-		e := exclusion{absolute: strings.HasPrefix(text, "/") || s3.Is(text)}
-		plain := strings.TrimPrefix(strings.TrimPrefix(text, "./"), "*/") // "*/done/*" is meant as with fnmatch
+		e := exclusion{absolute: strings.HasPrefix(text, "/") || s3.IsURL(text)}
+		plain := strings.TrimPrefix(strings.TrimPrefix(text, "./"), "*/") // "*/done/*" is interpreted as by fnmatch
 		if plain == "" || plain == "/" {
 			return nil, errors.New("exclude has an empty pattern")
 		}

@@ -1,5 +1,5 @@
-// Package filescan decides which files of a directory or bucket are new and complete, from a listing
-// and from the state that the previous poll has left.
+// Package filescan decides which files of a directory or bucket are new and complete, from a
+// listing and the state left by the previous poll.
 //
 // A file is identified by its path, size and modification time. If only its ctime or ETag changes,
 // a hash of its content decides. Times are compared with each other and not with the clock of a
@@ -19,20 +19,22 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// gatherFor is how long complete files wait at most for others that are still arriving, so that
-// they all get into one batch, in milliseconds.
-const gatherFor = 5 * 60 * 1000
+// maxBatchWait is the maximum time, in milliseconds, that complete files wait for others that are
+// still arriving, so that they all end up in one batch.
+const maxBatchWait = 5 * 60 * 1000
 
 // Poll is the result of comparing a listing with a trigger's state.
 type Poll struct {
-	// Ready has the files that can get runs, oldest first. The files of a group may share a run.
+	// Ready holds the files that are ready for runs, oldest first. The files of a group may share a
+	// run.
 	Ready []Group
-	// Again is when another poll may find more files ready, 0 if time does not decide that.
+	// Again is the delay after which another poll may find more files ready, or 0 if that does not
+	// depend on time.
 	Again time.Duration
 	// Err names a file that cannot be read, although the trigger identifies files by content.
 	Err error
 
-	memory  *Memory
+	state   *State
 	source  *state.Source
 	listing *Listing
 	hasher  hasher
@@ -51,20 +53,20 @@ type Group struct {
 	marker File
 }
 
-// Compare finds the new files of a listing, and records in the memory what it has seen. now is log
-// time. The caller passes the files that get runs to Started, and then calls Finish.
-func (m *Memory) Compare(l *Listing, now int64, open func(path string) (*os.File, error)) *Poll {
-	p := &Poll{memory: m, source: l.source, listing: l, hasher: hasher{source: l.source, open: open}, now: now,
+// Compare finds the new files of a listing, and records its observations in m. now is log time. The
+// caller passes each file that gets a run to Started, and then calls Finish.
+func (m *State) Compare(l *Listing, now int64, open func(path string) (*os.File, error)) *Poll {
+	p := &Poll{state: m, source: l.source, listing: l, hasher: hasher{source: l.source, open: open}, now: now,
 		present: make(map[identity]bool, len(l.Files)), pending: map[digest]bool{},
 		report: report{waiting: map[string]tally{}, known: map[remark]tally{}, newest: map[remark]int64{}}}
 	candidates, unhashed := p.classify()
 	switch marker := p.source.Marker; {
 	case marker == "":
-		p.Ready = []Group{{Files: p.rested(candidates)}}
+		p.Ready = []Group{{Files: p.stableFiles(candidates)}}
 	case marksTree(marker):
 		p.Ready = p.finishedTrees(candidates)
 	default:
-		p.Ready = []Group{{Files: p.rested(p.withOwnMarker(candidates))}}
+		p.Ready = []Group{{Files: p.stableFiles(p.withOwnMarker(candidates))}}
 	}
 	p.Ready = slices.DeleteFunc(p.Ready, func(g Group) bool { return len(g.Files) == 0 })
 	for _, g := range p.Ready {
@@ -83,7 +85,7 @@ func byAge(a, b File) int {
 
 // classify returns the files that are new or changed, and the known ones that lack a digest.
 func (p *Poll) classify() (candidates, unhashed []File) {
-	m := p.memory
+	m := p.state
 	var widened func(File) bool
 	if p.source.SkipExisting {
 		widened = m.scope.widened(p.source)
@@ -130,7 +132,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 func (p *Poll) reread(f File, r *record) {
 	switch d, err := p.hasher.digest(f, hashTime); {
 	case errors.Is(err, errOutOfTime):
-		p.again(1)
+		p.pollAgainIn(1)
 	case err != nil:
 		if r.processed.known() && !errors.Is(err, errChanged) {
 			p.report.unreadable.add(f.Path)
@@ -142,7 +144,7 @@ func (p *Poll) reread(f File, r *record) {
 	}
 }
 
-// catchUp makes the digests of files that got their run without one, newest first.
+// catchUp computes the digests of files that were processed without one, newest first.
 func (p *Poll) catchUp(files []File) {
 	slices.SortFunc(files, func(a, b File) int { return byAge(b, a) })
 	for _, f := range files {
@@ -151,29 +153,29 @@ func (p *Poll) catchUp(files []File) {
 			return
 		}
 		id := identityOf(f)
-		r := p.memory.records[id]
+		r := p.state.records[id]
 		r.processed, r.latest, r.version = d, d, versionOf(f)
-		p.memory.records[id] = r
+		p.state.records[id] = r
 	}
 }
 
-// rested returns the files that have been unchanged for long enough.
-func (p *Poll) rested(files []File) (ready []File) {
+// stableFiles returns the files that have been unchanged for long enough.
+func (p *Poll) stableFiles(files []File) (ready []File) {
 	var longest int64
 	arriving := false
 	for _, f := range files {
-		switch rested := p.now - p.memory.records[identityOf(f)].since; {
+		switch stableFor := p.now - p.state.records[identityOf(f)].since; {
 		case f.Size == 0 && p.listing.downloads[stem(f.Path)]: // Firefox reserves the final name
 			p.report.wait("waits for a download to finish", f.Path)
-		case rested < p.source.Rest:
+		case stableFor < p.source.Rest:
 			arriving = true
-			p.again(p.source.Rest - rested)
+			p.pollAgainIn(p.source.Rest - stableFor)
 			p.report.wait(untilUnchanged(p.source.Rest), f.Path)
 		default:
-			ready, longest = append(ready, f), max(longest, rested)
+			ready, longest = append(ready, f), max(longest, stableFor)
 		}
 	}
-	if p.source.Batch == 0 || !arriving || longest >= p.source.Rest+gatherFor {
+	if p.source.Batch == 0 || !arriving || longest >= p.source.Rest+maxBatchWait {
 		return ready
 	}
 	for _, f := range ready {
@@ -186,30 +188,30 @@ func untilUnchanged(millis int64) string {
 	return fmt.Sprint("waits until nothing has changed for ", time.Duration(millis)*time.Millisecond)
 }
 
-// again asks for another poll in at most so many milliseconds.
-func (p *Poll) again(millis int64) {
+// pollAgainIn requests another poll in at most millis milliseconds.
+func (p *Poll) pollAgainIn(millis int64) {
 	in := time.Duration(millis) * time.Millisecond
 	p.Again = min(cmp.Or(p.Again, in), in)
 }
 
-// Started records that a file gets its run.
+// Started records that a run is started for f.
 func (p *Poll) Started(f File) {
 	id := identityOf(f)
-	r := p.memory.records[id]
+	r := p.state.records[id]
 	if r.version != versionOf(f) { // the digest is of earlier content
 		r.version, r.latest = versionOf(f), digest{}
 	}
 	r.processed, r.since = r.latest, 0
-	p.memory.stamps[id], p.memory.records[id] = started, r
+	p.state.stamps[id], p.state.records[id] = started, r
 }
 
-// Finish completes the changes of the memory.
+// Finish completes the update of the trigger's state.
 func (p *Poll) Finish() {
 	for _, g := range p.Ready {
-		waits := func(f File) bool { return p.memory.records[identityOf(f)].since != 0 }
+		waits := func(f File) bool { return p.state.records[identityOf(f)].since != 0 }
 		if g.Marked && !slices.ContainsFunc(g.Files, waits) {
 			p.useMarker(g.marker)
 		}
 	}
-	p.memory.sweep(p.present, len(p.listing.Files) > 0, p.now)
+	p.state.sweep(p.present, len(p.listing.Files) > 0, p.now)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// MaxFiles is how many files the patterns of a trigger may match.
+// MaxFiles is the maximum number of files that the patterns of a trigger may match.
 const MaxFiles = 500_000
 
 var errTooMany = fmt.Errorf("more than %d files match: move old ones away, or narrow the pattern", MaxFiles)
@@ -23,7 +23,7 @@ var errTooMany = fmt.Errorf("more than %d files match: move old ones away, or na
 // File is an entry of a listing.
 type File struct {
 	Path string
-	// Modified is the modification time in milliseconds since 1970.
+	// Modified is the modification time in Unix milliseconds.
 	Size, Modified int64
 	// Touched is the ctime in nanoseconds. Unlike Modified, a writer cannot set it.
 	Touched int64
@@ -33,7 +33,7 @@ type File struct {
 	root int // the length of the pattern's Folder in Path
 }
 
-// Listing has the files that the patterns of a trigger match.
+// Listing holds the files that the patterns of a trigger match.
 type Listing struct {
 	Files []File
 
@@ -43,7 +43,7 @@ type Listing struct {
 
 	markers    map[string]File   // by path
 	neighbors  []File            // the other files, if a marker applies to a tree
-	incoming   map[string]string // the matching paths that temporary files of rsync are going to get
+	incoming   map[string]string // temporary files of rsync, mapped to their matching final paths
 	downloads  map[string]bool   // the stems of .part files, with their directories
 	unmatched  map[string]bool
 	excluded   tally
@@ -127,7 +127,7 @@ func (l *Listing) enters(p Pattern, rest string) bool {
 	return true
 }
 
-// AddFolder lists the directory of a pattern, and those below it in which something may match. The
+// AddFolder lists the directory of a pattern, and the subdirectories that may contain matches. The
 // plain name of a directory means all its files.
 func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
 	if dir, plain := p.asDirectory(); plain {
@@ -197,7 +197,7 @@ func (f File) Unchanged(opened *os.File) bool {
 	return err == nil && info.Size() == f.Size && info.ModTime().UnixMilli() == f.Modified
 }
 
-// sampleSize is the max number of paths that Sample returns.
+// sampleSize is the maximum number of paths that Sample returns.
 const sampleSize = 64
 
 // Sample returns the first paths that a pattern of the trigger matches on this machine. Nodes

@@ -13,9 +13,9 @@ import (
 
 // Times in milliseconds.
 const (
-	// A marked tree has to be unchanged for confirmRest if its marker was written last, and for
-	// copyRest if files followed the marker. rest= replaces both.
-	confirmRest, copyRest = 1000, 10_000
+	// A marked tree must be unchanged for confirmQuietPeriod if its marker was written last, and
+	// for copyQuietPeriod if files followed the marker. rest= overrides both.
+	confirmQuietPeriod, copyQuietPeriod = 1000, 10_000
 	// maxCopyGap is how long after a marker the next file of the same copy can have been written.
 	maxCopyGap = 60 * 60 * 1000
 )
@@ -25,7 +25,7 @@ func marksTree(marker string) bool { return marker != "" && !strings.HasPrefix(m
 
 var rsyncTemporary = regexp.MustCompile(`^\.(.+)\.[A-Za-z0-9]{6}$`)
 
-// rsyncTarget returns the path that a temporary file of rsync is going to get.
+// rsyncTarget returns the final path of a temporary file of rsync.
 func rsyncTarget(file string) (string, bool) {
 	if m := rsyncTemporary.FindStringSubmatch(path.Base(file)); m != nil {
 		return directory(file) + m[1], true
@@ -51,7 +51,7 @@ func (p *Poll) withOwnMarker(files []File) []File {
 	})
 }
 
-// tree is a directory with a marker, and what is below it and has no nearer marker.
+// tree is a directory with a marker, and the files below it that have no nearer marker.
 type tree struct {
 	marker File
 	files  []File // new or changed
@@ -59,11 +59,12 @@ type tree struct {
 	temporary, other uint64
 	// overtaken means that a file was written after the marker.
 	overtaken bool
-	// incoming is a matching file that rsync has begun after the marker, and has not finished.
+	// incoming is a matching file that rsync started after the marker and has not finished.
 	incoming string
 }
 
-// nearestMarker returns the marker in the directory of a file or above it, up to the pattern's.
+// nearestMarker returns the closest marker in or above a file's directory, searching up to the
+// pattern's directory.
 func (l *Listing) nearestMarker(f File) (File, bool) {
 	for dir := directory(f.Path); dir != "" && len(dir) >= f.root; dir = directory(dir[:len(dir)-1]) {
 		if marker, ok := l.markers[dir+l.source.Marker]; ok {
@@ -76,8 +77,9 @@ func (l *Listing) nearestMarker(f File) (File, bool) {
 // finishedTrees returns a group for each marked tree that is complete. The marker alone does not
 // show that: rsync and scp copy a finished tree in an order of their own.
 func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
-	m, l := p.memory, p.listing
-	// A marker that had its run has a stamp. Those from before an upgrade or existing=False count as such.
+	m, l := p.state, p.listing
+	// A marker that has been processed has a stamp. Markers that predate an upgrade or
+	// existing=False count as processed.
 	existing := len(m.before) == 0 && p.source.SkipExisting
 	for _, marker := range l.markers {
 		id := identityOf(marker)
@@ -120,18 +122,18 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 
 // expire makes a marker without new files count as used once no copy can be following it.
 func (p *Poll) expire(t *tree) {
-	rested := min(p.unchangedFor(identityOf(t.marker)), p.unchangedFor(fact(t.marker.Path, "idle", t.temporary+t.other)))
-	if left := cmp.Or(p.source.Rest, copyRest) - rested; left > 0 {
-		p.again(left)
+	stableFor := min(p.unchangedFor(identityOf(t.marker)), p.unchangedFor(observationID(t.marker.Path, "idle", t.temporary+t.other)))
+	if left := cmp.Or(p.source.Rest, copyQuietPeriod) - stableFor; left > 0 {
+		p.pollAgainIn(left)
 	} else {
 		p.useMarker(t.marker)
 	}
 }
 
-// useMarker records that a marker says nothing about files that are written later.
+// useMarker records that a marker is used, so that it does not apply to files written later.
 func (p *Poll) useMarker(marker File) {
-	p.memory.stamps[identityOf(marker)] = started
-	delete(p.memory.records, fact(marker.Path, "waiting", 0))
+	p.state.stamps[identityOf(marker)] = started
+	delete(p.state.records, observationID(marker.Path, "waiting", 0))
 }
 
 func (p *Poll) addNeighbors(trees map[string]*tree) {
@@ -144,7 +146,8 @@ func (p *Poll) addNeighbors(trees map[string]*tree) {
 		}
 		_, rsync := rsyncTarget(f.Path)
 		t.observe(f, rsync || isTemporary(path.Base(f.Path)))
-		// The random suffix of rsync nearly always has a capital, and names such as .env.sample have none.
+		// The random suffix of rsync nearly always has a capital, and names such as .env.sample
+		// have none.
 		final, suffix := p.listing.incoming[f.Path], path.Ext(f.Path)
 		if final == "" || suffix == strings.ToLower(suffix) || f.Touched < marker.Touched {
 			continue
@@ -177,9 +180,10 @@ func (p *Poll) dropUnmarked(t *tree) {
 	newer := func(f File) bool { return f.Modified > t.marker.Modified }
 	ownTime := t.marker.Touched/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
 	followed := slices.ContainsFunc(t.files, func(f File) bool { return newer(f) && f.Modified-t.marker.Modified <= maxCopyGap })
-	// Once a part of such a copy had its runs, the file that followed the marker may be among them.
-	followed = followed || p.memory.records[copiedWith(t.marker)].since != 0
-	used := p.memory.hadRun(identityOf(t.marker))
+	// Once part of such a copy has been processed, that part may include the file that followed the
+	// marker.
+	followed = followed || p.state.records[copiedWith(t.marker)].since != 0
+	used := p.state.hadRun(identityOf(t.marker))
 	if ownTime && followed && !used {
 		p.unchangedFor(copiedWith(t.marker))
 		return
@@ -193,50 +197,52 @@ func (p *Poll) dropUnmarked(t *tree) {
 	})
 }
 
-func copiedWith(marker File) identity { return fact(marker.Path, "copied", uint64(marker.Modified)) }
+func copiedWith(marker File) identity {
+	return observationID(marker.Path, "copied", uint64(marker.Modified))
+}
 
 // settled returns the files of a tree if it has stopped changing.
 func (p *Poll) settled(t *tree) []File {
 	markerAge := p.unchangedFor(identityOf(t.marker))
-	rested := min(markerAge, p.unchangedFor(fact(t.marker.Path, "temporary", t.temporary)))
-	rest := int64(confirmRest)
+	stableFor := min(markerAge, p.unchangedFor(observationID(t.marker.Path, "temporary", t.temporary)))
+	rest := int64(confirmQuietPeriod)
 	for _, f := range t.files {
-		rested = min(rested, p.now-p.memory.records[identityOf(f)].since)
+		stableFor = min(stableFor, p.now-p.state.records[identityOf(f)].since)
 		t.overtaken = t.overtaken || f.Touched > t.marker.Touched
 	}
 	if t.overtaken {
-		rest = copyRest
+		rest = copyQuietPeriod
 	}
 	rest = cmp.Or(p.source.Rest, rest)
 	// Files that do not match may be part of a copy, or a log that never stops growing.
-	if other := p.unchangedFor(fact(t.marker.Path, "other", t.other)); rested < gatherFor {
-		rested = min(rested, other)
+	if other := p.unchangedFor(observationID(t.marker.Path, "other", t.other)); stableFor < maxBatchWait {
+		stableFor = min(stableFor, other)
 	}
 	// A writer that renews the marker after each file may never pause.
-	if renewed := p.unchangedFor(fact(t.marker.Path, "waiting", 0)) > markerAge; renewed && rested < rest && p.source.Rest == 0 {
+	if renewed := p.unchangedFor(observationID(t.marker.Path, "waiting", 0)) > markerAge; renewed && stableFor < rest && p.source.Rest == 0 {
 		done := slices.DeleteFunc(slices.Clone(t.files), func(f File) bool { return f.Touched > t.marker.Touched })
 		if len(done) > 0 {
 			return done
 		}
 	}
-	if rested >= rest {
+	if stableFor >= rest {
 		return t.files
 	}
-	p.again(rest - rested)
+	p.pollAgainIn(rest - stableFor)
 	for _, f := range t.files {
 		p.report.wait(untilUnchanged(rest)+" in the marked folder", f.Path)
 	}
 	return nil
 }
 
-// fact returns an identity for an observation about a tree, so that it can have a record.
-func fact(marker, name string, value uint64) identity {
+// observationID returns an identity for an observation about a tree, so that it can have a record.
+func observationID(marker, name string, value uint64) identity {
 	return identityOf(File{Path: marker + "\x00" + name, Size: int64(value)})
 }
 
-// unchangedFor returns for how many milliseconds each poll has asked for this identity.
+// unchangedFor returns for how many milliseconds consecutive polls have queried this identity.
 func (p *Poll) unchangedFor(id identity) int64 {
-	since := min(cmp.Or(p.memory.records[id].since, p.now), p.now)
-	p.present[id], p.memory.records[id] = true, record{since: since}
+	since := min(cmp.Or(p.state.records[id].since, p.now), p.now)
+	p.present[id], p.state.records[id] = true, record{since: since}
 	return p.now - since
 }

@@ -14,24 +14,27 @@ import (
 )
 
 const (
-	// keepGone is how long a file is remembered after it has gone, in milliseconds. A share that is
-	// not mounted looks like an empty directory, and its files must not be new when they come back.
-	keepGone = 30 * 24 * 60 * 60 * 1000
-	// maxGone is how many such files are remembered: those that went last.
-	maxGone = MaxFiles
-	// A table has a part for about each perPart files, so that a new file replaces only small blobs.
-	perPart, maxParts = 2000, 64
+	// missingFileRetention is how long a file is remembered after it has disappeared, in
+	// milliseconds. An unmounted share looks like an empty directory, and its files must not count
+	// as new when they come back.
+	missingFileRetention = 30 * 24 * 60 * 60 * 1000
+	// maxMissingFiles is how many such files are remembered. The most recently disappeared ones are
+	// kept.
+	maxMissingFiles = MaxFiles
+	// A table is split into parts of about filesPerPart files, so that a new file rewrites only
+	// small blobs.
+	filesPerPart, maxParts = 2000, 64
 )
 
-// The names of the parts. Version 0.1.0 reads and writes only the stamps, and leaves the other parts
-// as they are. So the stamps alone say which files had a run, and a record may be missing.
+// Names of the parts. Version 0.1.0 reads and writes only the stamps, and leaves the other parts
+// unchanged. So only the stamps determine which files had a run, and a record may be missing.
 const (
 	stampsPrefix  = "files "
 	recordsPrefix = "file records "
 	scopePart     = "file patterns"
 )
 
-// identity stands for the path, size and modification time of a file.
+// identity is a hash of the path, size and modification time of a file.
 type identity [12]byte
 
 func identityOf(f File) identity {
@@ -40,18 +43,19 @@ func identityOf(f File) identity {
 	return identity(sum[:len(identity{})])
 }
 
-// started is the stamp of a file that had its run and is still there. A negative stamp says since
-// when such a file is gone. Version 0.1.0 also writes positive ones, for files that have no run yet.
+// started is the stamp of a file that had its run and still exists. A negative stamp is the negated
+// time at which such a file disappeared. Version 0.1.0 also writes positive stamps, for files that
+// have no run yet.
 const started = 0
 
-// record is what is known of a file besides its identity.
+// record holds the data about a file besides its identity.
 type record struct {
 	// version is a hash of the ctime or ETag at which latest was read.
 	version uint32
 	// shape is a hash of the size and modification time, which a file keeps when it is moved.
 	shape  uint32
 	remark remark
-	// processed is the content that had a run.
+	// processed is the digest of the content that had a run.
 	processed, latest digest
 	// since is the log time from which the file has been unchanged, while it waits for its run.
 	since int64
@@ -67,11 +71,11 @@ func hashNumbers(a, b int64) uint32 {
 	return uint32(xxhash.Sum64(text[:]))
 }
 
-// Memory is the state of a file trigger.
+// State is the state of a file trigger.
 //
-// The parts of its two tables are JSON strings in base64. Each is a sorted list of identities, each
-// of which is followed by its stamp or record.
-type Memory struct {
+// The parts of its two tables are base64 JSON strings. Each part is a sorted list of identities,
+// each followed by its stamp or record.
+type State struct {
 	// UpgradedAt is the log time of the upgrade from version 0.1.0. 0 means just before this poll.
 	UpgradedAt int64
 
@@ -81,15 +85,15 @@ type Memory struct {
 	before  map[string][]byte
 }
 
-// IsPart reports whether a part of a trigger's state is about files.
+// IsPart reports whether the named part of a trigger's state belongs to this package.
 func IsPart(name string) bool {
 	return strings.HasPrefix(name, stampsPrefix) || strings.HasPrefix(name, recordsPrefix) || name == scopePart
 }
 
-// Load reads the parts of a trigger's state, by name.
-func Load(parts map[string][]byte) (*Memory, error) {
-	files := len(parts) / 2 * perPart // an estimate
-	m := &Memory{stamps: make(map[identity]int64, files), records: make(map[identity]record, files), before: parts}
+// Load decodes a trigger's state from its parts, given by name.
+func Load(parts map[string][]byte) (*State, error) {
+	files := len(parts) / 2 * filesPerPart // an estimate
+	m := &State{stamps: make(map[identity]int64, files), records: make(map[identity]record, files), before: parts}
 	for name, text := range parts {
 		var err error
 		switch {
@@ -108,13 +112,14 @@ func Load(parts map[string][]byte) (*Memory, error) {
 }
 
 // hadRun reports whether a file with this identity had a run, or was deliberately left without one.
-func (m *Memory) hadRun(id identity) bool {
+func (m *State) hadRun(id identity) bool {
 	stamp, ok := m.stamps[id]
 	return ok && stamp <= started
 }
 
-// sweep records which files are gone, and forgets those that have been gone for long.
-func (m *Memory) sweep(present map[identity]bool, anyFiles bool, now int64) {
+// sweep records which files have disappeared, and forgets those that have been missing for a long
+// time.
+func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
 	var gone []identity
 	for id, stamp := range m.stamps {
 		switch {
@@ -122,7 +127,7 @@ func (m *Memory) sweep(present map[identity]bool, anyFiles bool, now int64) {
 			delete(m.stamps, id)
 		case present[id]:
 			m.stamps[id] = started
-		case stamp < started && now+stamp > keepGone && anyFiles: // an empty directory may be an unmounted share
+		case stamp < started && now+stamp > missingFileRetention && anyFiles: // an empty directory may be an unmounted share
 			delete(m.stamps, id)
 		case stamp == started:
 			m.stamps[id] = -now
@@ -131,9 +136,9 @@ func (m *Memory) sweep(present map[identity]bool, anyFiles bool, now int64) {
 			gone = append(gone, id)
 		}
 	}
-	if len(gone) > maxGone {
+	if len(gone) > maxMissingFiles {
 		slices.SortFunc(gone, func(a, b identity) int { return int(m.stamps[a] - m.stamps[b]) })
-		for _, id := range gone[maxGone:] {
+		for _, id := range gone[maxMissingFiles:] {
 			delete(m.stamps, id)
 		}
 	}
@@ -146,11 +151,11 @@ func (m *Memory) sweep(present map[identity]bool, anyFiles bool, now int64) {
 
 // Changes returns the parts that differ from the loaded ones, and the names of those that are no
 // longer needed.
-func (m *Memory) Changes() (changed map[string][]byte, dropped []string) {
+func (m *State) Changes() (changed map[string][]byte, dropped []string) {
 	changed = map[string][]byte{}
 	encodeTable(changed, stampsPrefix, m.stamps, binary.AppendVarint)
 	encodeTable(changed, recordsPrefix, m.records, appendRecord)
-	changed[scopePart], _ = json.Marshal(m.scope) // strings and a number
+	changed[scopePart], _ = json.Marshal(m.scope) // strings and a number cannot fail
 	for name, old := range m.before {
 		if text, needed := changed[name]; !needed {
 			dropped = append(dropped, name)
@@ -164,7 +169,7 @@ func (m *Memory) Changes() (changed map[string][]byte, dropped []string) {
 
 func encodeTable[V any](parts map[string][]byte, prefix string, table map[identity]V, appendValue func([]byte, V) []byte) {
 	count := 1
-	for count < maxParts && count*perPart < len(table) {
+	for count < maxParts && count*filesPerPart < len(table) {
 		count *= 2
 	}
 	groups := make([][]identity, count)
@@ -177,11 +182,12 @@ func encodeTable[V any](parts map[string][]byte, prefix string, table map[identi
 		for _, id := range ids {
 			raw = appendValue(append(raw, id[:]...), table[id])
 		}
-		parts[fmt.Sprint(prefix, i)], _ = json.Marshal(raw) // bytes cannot fail
+		parts[fmt.Sprint(prefix, i)], _ = json.Marshal(raw) // marshaling bytes cannot fail
 	}
 }
 
-// decodeTable reads a part. decode returns a value and its length, which is not positive on failure.
+// decodeTable decodes a part into table. decode returns a value and its length, which is not
+// positive on failure.
 func decodeTable[V any](text []byte, table map[identity]V, decode func([]byte) (V, int)) error {
 	var raw []byte
 	if err := json.Unmarshal(text, &raw); err != nil {

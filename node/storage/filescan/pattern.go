@@ -12,21 +12,21 @@ import (
 
 const wildcards = "*?["
 
-// Pattern names files as a shell does: with *, ?, [...], and ** for any number of directories.
+// Pattern is a shell-style glob with *, ?, [...], and ** for any number of directories.
 type Pattern struct {
 	// Folder is the part without wildcards. It ends with a slash.
 	Folder string
 	parts  []string
 }
 
-// Parse reads a pattern. One that ends with a slash means all files of that directory.
+// Parse parses a pattern. A pattern that ends with a slash matches all files of that directory.
 func Parse(text string) (Pattern, error) {
 	switch bucket, rest, err := s3.Split(text); {
 	case err == nil && strings.ContainsAny(bucket, wildcards):
 		return Pattern{}, fmt.Errorf("%s: the name of a bucket has no wildcards", text)
 	case err == nil:
 		text = "s3://" + bucket + "/" + rest
-	case s3.Is(text):
+	case s3.IsURL(text):
 		return Pattern{}, err
 	case !strings.HasPrefix(text, "/"):
 		return Pattern{}, fmt.Errorf("%s begins neither with / nor with s3://", text)
@@ -72,7 +72,8 @@ func literalPrefix(text string) string {
 // directory returns a path up to and including its last slash.
 func directory(name string) string { return name[:strings.LastIndexByte(name, '/')+1] }
 
-// asDirectory returns the pattern for all files of the directory that p names, if p can be a plain name.
+// asDirectory returns the pattern for all files of the directory that p names, if p can be a plain
+// name.
 func (p Pattern) asDirectory() (Pattern, bool) {
 	name := strings.Join(p.parts, "/")
 	return Pattern{Folder: p.Folder + name + "/", parts: []string{"*"}}, !strings.ContainsAny(name, "*?")

@@ -9,12 +9,12 @@ import (
 	"unicode"
 )
 
-// outputDirectories are the usual names of the directories to which workflows move their input.
+// outputDirectories are common names of the directories to which workflows move their input.
 var outputDirectories = []string{"archive", "archived", "complete", "completed", "done", "error", "errors", "failed", "finished", "imported", "processed", "rejected"}
 
-// inOutputDirectory reports whether a file is where a workflow may have moved it: a directory below
-// the pattern's has one of the usual names, or the same name as another, as in old/old/a.csv but not
-// in 2026/12/12/a.csv.
+// inOutputDirectory reports whether a workflow may have moved f to its location: a directory below
+// the pattern's is one of outputDirectories, or has the same name as another, as in old/old/a.csv
+// but not in 2026/12/12/a.csv.
 func inOutputDirectory(f File) bool {
 	names := strings.Split(strings.ToLower(f.Path[f.root:]), "/")
 	names = names[:len(names)-1]
@@ -26,10 +26,11 @@ func inOutputDirectory(f File) bool {
 	return false
 }
 
-// history has the files that had runs.
+// history indexes the files that had runs.
 type history struct {
 	contents map[digest]bool
-	// shapes has each shape with its digest, which may be unknown, and anyShape has them without.
+	// shapes holds each shape with its digest, which may be unknown. anyShape holds the shapes
+	// alone.
 	shapes   map[shaped]bool
 	anyShape map[uint32]bool
 }
@@ -39,7 +40,7 @@ type shaped struct {
 	content digest
 }
 
-func (m *Memory) history() history {
+func (m *State) history() history {
 	h := history{map[digest]bool{}, map[shaped]bool{}, map[uint32]bool{}}
 	for id, r := range m.records {
 		if m.hadRun(id) {
@@ -54,12 +55,12 @@ func (h history) moved(r record) bool {
 	return h.shapes[shaped{r.shape, r.latest}] || h.shapes[shaped{shape: r.shape}] || !r.latest.known() && h.anyShape[r.shape]
 }
 
-// dropRepeats makes the digests of the ready files, and removes the files that need no run.
+// dropRepeats computes the digests of the ready files, and removes the files that need no run.
 func (p *Poll) dropRepeats() {
 	if len(p.Ready) == 0 {
 		return
 	}
-	h := p.memory.history()
+	h := p.state.history()
 	for i := range p.Ready {
 		g := &p.Ready[i]
 		count := len(g.Files)
@@ -71,11 +72,12 @@ func (p *Poll) dropRepeats() {
 	}
 }
 
-// hash makes the digest of a ready file, and reports whether the file can get its run now. Without
-// identity="content" it can do without one, so that large or unreadable files delay no run.
+// hash computes the digest of a ready file, and reports whether the file can get its run now.
+// Without identity="content" the digest is optional, so that large or unreadable files delay no
+// run.
 func (p *Poll) hash(f File) bool {
 	id := identityOf(f)
-	r := p.memory.records[id]
+	r := p.state.records[id]
 	if r.latest.known() && r.version == versionOf(f) {
 		return true
 	}
@@ -83,12 +85,12 @@ func (p *Poll) hash(f File) bool {
 	switch {
 	case err == nil:
 		r.latest, r.version = d, versionOf(f)
-		p.memory.records[id] = r
+		p.state.records[id] = r
 	case errors.Is(err, errChanged):
 		return false
 	case !p.source.ByContent:
 	case errors.Is(err, errOutOfTime):
-		p.again(1)
+		p.pollAgainIn(1)
 		return false
 	default:
 		if p.Err == nil {
@@ -102,8 +104,8 @@ func (p *Poll) hash(f File) bool {
 // isRepeat reports whether a ready file needs no run, and if so records it as processed.
 func (p *Poll) isRepeat(f File, h history) bool {
 	id := identityOf(f)
-	r := p.memory.records[id]
-	skip, known := true, p.memory.hadRun(id)
+	r := p.state.records[id]
+	skip, known := true, p.state.hadRun(id)
 	switch {
 	case known && r.latest == r.processed:
 	case p.source.ByContent && h.contents[r.latest]:
@@ -111,13 +113,13 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	case !known && inOutputDirectory(f) && (h.moved(r) || f.Size > 0 && r.latest.known() && h.contents[r.latest]): // a copy, and a move in S3, has a new time
 		r.remark = remarkMoved
 	case p.source.ByContent && p.pending[r.latest]:
-		return true // the next poll knows whether the other file has got its run
+		return true // the next poll determines whether the other file got its run
 	case !known && r.latest.known() && h.shapes[shaped{r.shape, r.latest}]:
 		r.remark, skip = remarkRepeated, false
 	default:
 		r.remark, skip = remarkNone, false
 	}
-	if p.memory.records[id] = r; skip {
+	if p.state.records[id] = r; skip {
 		p.Started(f)
 		p.report.addKnown(f, r.remark)
 	} else if p.source.ByContent {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// remark says what is unusual about a processed file. The numbers are stored.
+// remark describes what is unusual about a processed file. Its values are persisted.
 type remark byte
 
 const (
@@ -40,7 +40,7 @@ func (t *tally) add(path string) {
 	}
 }
 
-// report collects why files have got no run in a poll.
+// report collects the reasons why files got no run in a poll.
 type report struct {
 	waiting    map[string]tally // by reason
 	known      map[remark]tally
@@ -62,21 +62,21 @@ func (r *report) addKnown(f File, why remark) {
 	r.known[why] = t
 }
 
-// Waits says what new files are waiting for, "" if none are.
+// Waits returns a description of what new files are waiting for, or "" if none are waiting.
 func (p *Poll) Waits() string {
 	var reasons []string
 	for _, reason := range slices.Sorted(maps.Keys(p.report.waiting)) {
 		t := p.report.waiting[reason]
-		reasons = append(reasons, reason+": "+Some(t.example, t.count))
+		reasons = append(reasons, reason+": "+FormatExample(t.example, t.count))
 	}
 	return strings.Join(reasons, "; ")
 }
 
-// Notes says which files the poll has skipped, and why.
+// Notes returns descriptions of the files that the poll skipped, with the reasons.
 func (p *Poll) Notes() (notes []string) {
 	note := func(text string, t tally) {
 		if t.count > 0 && text != "" {
-			notes = append(notes, text+": "+Some(t.example, t.count))
+			notes = append(notes, text+": "+FormatExample(t.example, t.count))
 		}
 	}
 	for _, why := range slices.Sorted(maps.Keys(p.report.known)) {
@@ -97,13 +97,13 @@ func (p *Poll) Notes() (notes []string) {
 	return notes
 }
 
-// Some names several files by one of them.
-func Some(example string, count int) string {
+// FormatExample describes count files by one example, as in "a.csv and 2 more".
+func FormatExample(example string, count int) string {
 	if example = strings.ReplaceAll(Printable(example), "\n", `\n`); count == 1 {
 		return example
 	}
 	return fmt.Sprintf("%s and %d more", example, count-1)
 }
 
-// Printable replaces the bytes of a path that are not UTF-8.
+// Printable returns path with invalid UTF-8 replaced.
 func Printable(path string) string { return strings.ToValidUTF8(path, "\uFFFD") }

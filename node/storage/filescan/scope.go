@@ -16,8 +16,8 @@ type scope struct {
 	Since int64 `json:"since"`
 }
 
-// widened returns a function that reports whether a file is older than the trigger, and matches only
-// because the patterns have changed. It returns nil if they have not.
+// widened returns a function that reports whether a file is older than the trigger, and matches
+// only because the patterns have changed. It returns nil if they have not.
 func (old scope) widened(s *state.Source) func(File) bool {
 	if old.Since == 0 || slices.Equal(old.Patterns, s.What) && slices.Equal(old.Exclude, s.Exclude) {
 		return nil
@@ -36,16 +36,16 @@ func (old scope) widened(s *state.Source) func(File) bool {
 	}
 }
 
-// predatesUpgrade reports whether this is the first poll after version 0.1.0, and the file was there
-// at the upgrade. A paused trigger polls long after that.
-func (m *Memory) predatesUpgrade(f File) bool {
+// predatesUpgrade reports whether this is the first poll after version 0.1.0, and the file was
+// there at the upgrade. A paused trigger polls long after that.
+func (m *State) predatesUpgrade(f File) bool {
 	return m.scope.Since == 0 && len(m.before) > 0 && (m.UpgradedAt == 0 || f.Touched/1e6 < m.UpgradedAt)
 }
 
 // overlookedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
 // its marker is in a parent directory, its pattern is the plain name of a directory in S3, or its
 // pattern spells out a name with brackets. Such files may be years old.
-func (m *Memory) overlookedBeforeUpgrade(l *Listing, f File) bool {
+func (m *State) overlookedBeforeUpgrade(l *Listing, f File) bool {
 	if !m.predatesUpgrade(f) {
 		return false
 	}
@@ -54,6 +54,6 @@ func (m *Memory) overlookedBeforeUpgrade(l *Listing, f File) bool {
 	}
 	return slices.ContainsFunc(l.source.What, func(text string) bool {
 		literal, _, _ := strings.Cut(text, "*")
-		return s3.Is(text) && directory(f.Path) == text+"/" || strings.Contains(literal, "[") && strings.HasPrefix(f.Path, literal)
+		return s3.IsURL(text) && directory(f.Path) == text+"/" || strings.Contains(literal, "[") && strings.HasPrefix(f.Path, literal)
 	})
 }

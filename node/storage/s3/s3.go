@@ -1,4 +1,5 @@
-// Package s3 reaches buckets of servers that speak S3, by the variables that other tools know too.
+// Package s3 accesses buckets on S3-compatible servers, configured by the same environment
+// variables as other tools.
 package s3
 
 import (
@@ -17,39 +18,39 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// ErrNotFound: there is no such object.
+// ErrNotFound means that there is no such object.
 var ErrNotFound = errors.New("object not found")
 
-// Bucket is a bucket, or the objects below a prefix in it. The server is that of AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, otherwise Amazon's in
-// AWS_REGION. The keys are those of AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, of ~/.aws/credentials, or of the role of the
-// machine.
+// Bucket is a bucket, or the objects under a prefix in it. The endpoint is AWS_ENDPOINT_URL_S3 or
+// AWS_ENDPOINT_URL, and otherwise Amazon's in AWS_REGION. Credentials come from AWS_ACCESS_KEY_ID,
+// AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, from ~/.aws/credentials, or from the machine's role.
 type Bucket struct {
 	client       *minio.Client
-	keys         *credentials.Credentials
+	creds        *credentials.Credentials
 	name, prefix string
-	part         int64 // partSize, but less in tests
+	part         int64 // partSize, but smaller in tests
 }
 
-// Is tells whether a text names something in S3.
-func Is(place string) bool { return strings.HasPrefix(place, "s3://") }
+// IsURL reports whether location is an s3:// URL.
+func IsURL(location string) bool { return strings.HasPrefix(location, "s3://") }
 
-// Split takes s3://BUCKET/REST apart.
-func Split(place string) (bucket, rest string, err error) {
-	bucket, rest, _ = strings.Cut(strings.TrimPrefix(place, "s3://"), "/")
-	if !Is(place) || bucket == "" {
-		return "", "", fmt.Errorf("%s names no bucket: write it like s3://bucket/name", place)
+// Split splits s3://BUCKET/REST into its bucket and the rest.
+func Split(location string) (bucket, rest string, err error) {
+	bucket, rest, _ = strings.Cut(strings.TrimPrefix(location, "s3://"), "/")
+	if !IsURL(location) || bucket == "" {
+		return "", "", fmt.Errorf("%s names no bucket: write it like s3://bucket/name", location)
 	}
 	return bucket, rest, nil
 }
 
-// failed says in one sentence what became of an object.
-func (b *Bucket) failed(what, key string, err error) error {
+// wrapError returns a one-sentence error for a failed operation on an object.
+func (b *Bucket) wrapError(what, key string, err error) error {
 	r := minio.ToErrorResponse(err)
 	if r.Code != "" && r.StatusCode != 0 {
 		err = fmt.Errorf("%s answers %s: %s", b.client.EndpointURL().Host, r.Code, strings.TrimRight(r.Message, ". "))
 	}
 	switch {
-	case r.Code == minio.NoSuchBucket: // 404 as well, but it says nothing about the object
+	case r.Code == minio.NoSuchBucket: // also a 404, but not about the object
 	case r.StatusCode == http.StatusNotFound:
 		err = fmt.Errorf("%w: %w", ErrNotFound, err)
 	case r.StatusCode == http.StatusForbidden && b.unsigned():
@@ -60,13 +61,13 @@ func (b *Bucket) failed(what, key string, err error) error {
 	return fmt.Errorf("cannot %s s3://%s/%s%s: %w", what, b.name, b.prefix, key, err)
 }
 
-// unsigned tells whether requests are not signed, as no keys were found.
+// unsigned reports whether requests are unsigned because no credentials were found.
 func (b *Bucket) unsigned() bool {
-	found, err := b.keys.GetWithContext(nil)
+	found, err := b.creds.GetWithContext(nil)
 	return err == nil && found.SignerType.IsAnonymous()
 }
 
-// Get reads an object. It returns ErrNotFound, wrapped, if there is none.
+// Get reads an object. The error wraps ErrNotFound if it does not exist.
 func (b *Bucket) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return b.get(ctx, "read", key)
 }
@@ -74,22 +75,22 @@ func (b *Bucket) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 func (b *Bucket) get(ctx context.Context, what, key string) (io.ReadCloser, error) {
 	r, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+key, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, b.failed(what, key, err)
+		return nil, b.wrapError(what, key, err)
 	}
 	return r, nil
 }
 
-// GetVersion reads an object as it was listed with an ETag. It returns ErrNotFound, wrapped, if the
-// object has been replaced since.
+// GetVersion reads the version of an object that was listed with etag. The error wraps ErrNotFound
+// if the object has been replaced since.
 func (b *Bucket) GetVersion(ctx context.Context, key, etag string) (io.ReadCloser, error) {
 	r, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+key, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, b.failed("read", key, err)
+		return nil, b.wrapError("read", key, err)
 	}
 	if info.ETag == etag {
 		return r, nil
 	}
-	// Some servers list other ETags than they send, so only another listing can tell.
+	// Some servers list different ETags than they send, so compare with another listing.
 	for o, failed := range b.List(ctx, key, false) {
 		if o.Key == key && o.ETag == etag {
 			return r, nil
@@ -99,17 +100,18 @@ func (b *Bucket) GetVersion(ctx context.Context, key, etag string) (io.ReadClose
 		}
 	}
 	r.Close()
-	return nil, cmp.Or(err, b.failed("read", key, ErrNotFound))
+	return nil, cmp.Or(err, b.wrapError("read", key, ErrNotFound))
 }
 
-// Has tells whether there is an object.
+// Has reports whether an object exists.
 func (b *Bucket) Has(ctx context.Context, key string) (bool, error) {
 	const what = "look for"
 	_, err := b.client.StatObject(ctx, b.name, b.prefix+key, minio.StatObjectOptions{})
 	if err = b.errorOf(what, key, err); !errors.Is(err, ErrNotFound) {
 		return err == nil, err
 	}
-	// Only the answer to a GET has a text, which says whether the object or the whole bucket is missing.
+	// Only the response to a GET has a body, which distinguishes a missing object from a missing
+	// bucket.
 	r, err := b.get(ctx, what, key)
 	switch {
 	case errors.Is(err, ErrNotFound):
@@ -124,10 +126,10 @@ func (b *Bucket) errorOf(what, key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return b.failed(what, key, err)
+	return b.wrapError(what, key, err)
 }
 
-// Keys iterates over all objects. An iteration that cannot continue ends with an error.
+// Keys returns an iterator over all objects. If the listing fails, it ends with an error.
 func (b *Bucket) Keys(ctx context.Context) iter.Seq2[Object, error] { return b.List(ctx, "", true) }
 
 // List is like Keys for the keys that begin with prefix. Unless recursive is set, it returns each
@@ -138,7 +140,7 @@ func (b *Bucket) List(ctx context.Context, prefix string, recursive bool) iter.S
 		defer cancel() // ends the listing
 		for o := range b.client.ListObjects(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: recursive}) {
 			if o.Err != nil {
-				yield(Object{}, b.failed("list", prefix, o.Err))
+				yield(Object{}, b.wrapError("list", prefix, o.Err))
 				return
 			}
 			if !yield(Object{strings.TrimPrefix(o.Key, b.prefix), o.LastModified, o.Size, o.ETag}, nil) {
@@ -148,7 +150,7 @@ func (b *Bucket) List(ctx context.Context, prefix string, recursive bool) iter.S
 	}
 }
 
-// Object is one of a bucket.
+// Object describes an object in a bucket.
 type Object struct {
 	Key     string
 	Written time.Time // by the server's clock
@@ -156,10 +158,10 @@ type Object struct {
 	ETag    string
 }
 
-// Remove removes an object, if there is one.
+// Remove removes an object if it exists.
 func (b *Bucket) Remove(ctx context.Context, key string) error {
 	err := b.errorOf("remove", key, b.client.RemoveObject(ctx, b.name, b.prefix+key, minio.RemoveObjectOptions{}))
-	if errors.Is(err, ErrNotFound) { // so says Google, and Amazon says nothing
+	if errors.Is(err, ErrNotFound) { // Google reports this, Amazon does not
 		return nil
 	}
 	return err

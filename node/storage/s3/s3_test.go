@@ -44,7 +44,8 @@ func server(t *testing.T, check func(http.ResponseWriter, *http.Request) bool, o
 	return srv, store
 }
 
-// connect opens a bucket at an address. All connections lead to the fake server, whatever the address says.
+// connect opens a bucket at an address. All connections lead to the fake server, whatever the
+// address says.
 func connect(t *testing.T, srv *httptest.Server, address, bucket string, cloud credentials.Provider) *Bucket {
 	t.Helper()
 	endpoint, err := url.Parse(address)
@@ -88,8 +89,10 @@ func (b *broken) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestGoogle: Google takes a chunked request with a signature of version 4 only if it says how large the content is. Uploads in parts are
-// like those of Amazon. To remove what is not there is an error. https://cloud.google.com/storage/docs/xml-api/put-object, https://cloud.google.com/storage/docs/multipart-uploads
+// TestGoogle: Google takes a chunked request with a signature of version 4 only if it says how
+// large the content is. Uploads in parts are like those of Amazon. To remove what is not there is
+// an error. https://cloud.google.com/storage/docs/xml-api/put-object,
+// https://cloud.google.com/storage/docs/multipart-uploads
 func TestGoogle(t *testing.T) {
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
 		if len(r.TransferEncoding) > 0 && r.Header.Get("x-amz-decoded-content-length") == "" {
@@ -136,7 +139,8 @@ func TestGoogle(t *testing.T) {
 	}
 }
 
-// TestPathOfTheServer: the path of the address comes before the name of the bucket, and is signed with the rest, as by other tools.
+// TestPathOfTheServer: the path of the address comes before the name of the bucket, and is signed
+// with the rest, as by other tools.
 func TestPathOfTheServer(t *testing.T) {
 	const below = "/storage/v1/s3 ü"
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
@@ -166,8 +170,8 @@ func TestPathOfTheServer(t *testing.T) {
 	}
 }
 
-// signature is that of a request as its receiver computes it, from the headers that the sender has signed.
-// https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
+// signature is that of a request as its receiver computes it, from the headers that the sender has
+// signed. https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
 func signature(r *http.Request, secret string) string {
 	_, scope, _ := strings.Cut(r.Header.Get("Authorization"), "/") // DATE/REGION/s3/aws4_request, SignedHeaders=A;B, Signature=...
 	scope, names, _ := strings.Cut(scope, ", SignedHeaders=")
@@ -196,7 +200,8 @@ func hash(key []byte, text string) []byte {
 	return h.Sum(nil)
 }
 
-// TestAddressWithTheBucket: some providers show the address of a bucket where that of the server is needed.
+// TestAddressWithTheBucket: some providers show the address of a bucket where that of the server is
+// needed.
 func TestAddressWithTheBucket(t *testing.T) {
 	srv, store := server(t, all)
 	if err := connect(t, srv, srv.URL+"/bucket", "bucket", &credentials.EnvAWS{}).Put(t.Context(), "key", -1, strings.NewReader("text")); err != nil {
@@ -225,7 +230,8 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// TestRefused: keys that may write but not list get 403 for an object that is missing. https://docs.aws.amazon.com/AmazonS3/latest/API/API_HeadObject.html
+// TestRefused: keys that may write but not list get 403 for an object that is missing.
+// https://docs.aws.amazon.com/AmazonS3/latest/API/API_HeadObject.html
 func TestRefused(t *testing.T) {
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method != http.MethodPut {
@@ -248,7 +254,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestWithoutKeys: where no cloud answers, that costs time once and not with each request, and the error names the reason.
+// TestWithoutKeys: where no cloud answers, that costs time once and not with each request, and the
+// error names the reason.
 func TestWithoutKeys(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and never answers
 	if err != nil {
@@ -289,13 +296,14 @@ func (c *counted) RetrieveWithCredContext(cc *credentials.CredContext) (credenti
 	return c.Provider.RetrieveWithCredContext(cc)
 }
 
-// TestKeysOutliveTheCloud: if the cloud does not answer when keys are renewed, those that are still valid are used.
+// TestKeysOutliveTheCloud: if the cloud does not answer when keys are renewed, those that are still
+// valid are used.
 func TestKeysOutliveTheCloud(t *testing.T) {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ACCESS_KEY", "AWS_SECRET_KEY"} {
 		t.Setenv(name, "")
 	}
 	cloud := &once{}
-	k := credentials.New(&keys{Chain: credentials.Chain{Providers: []credentials.Provider{cloud}}})
+	k := credentials.New(&credentialChain{Chain: credentials.Chain{Providers: []credentials.Provider{cloud}}})
 	for range 3 {
 		if v, err := k.GetWithContext(nil); v.AccessKeyID != "id" || err != nil {
 			t.Errorf("%+v %v", v, err)

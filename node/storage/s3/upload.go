@@ -14,38 +14,40 @@ import (
 )
 
 const (
-	// partSize is how much is sent in one request, and held in memory on its way. An object has at most 10,000 parts: 640 GiB.
+	// partSize is how many bytes are buffered in memory and sent in one request. An object has at
+	// most 10,000 parts, or 640 GiB.
 	partSize = 64 << 20
-	// abortTime is how long it may take to remove the parts of an upload that failed.
-	abortTime = 10 * time.Second
+	// abortTimeout is how long removing the parts of a failed upload may take.
+	abortTimeout = 10 * time.Second
 )
 
-// options send an MD5 with each request instead of a signature of each piece, because not every server takes those apart.
+// options sends an MD5 with each request instead of a signature for each chunk, because not every
+// server can decode signed chunks.
 var options = minio.PutObjectOptions{ContentType: "application/octet-stream", PartSize: partSize, SendContentMd5: true, DisableContentSha256: true}
 
-// Put writes an object, which is there only if r ends without an error. size is -1 if it is not known.
+// Put writes an object, which is created only if r ends without an error. size is -1 if unknown.
 func (b *Bucket) Put(ctx context.Context, key string, size int64, r io.Reader) error {
 	u := &upload{b: b, name: b.prefix + key, r: r, size: size}
 	return b.errorOf("write", key, u.run(ctx))
 }
 
-// upload writes an object. minio-go can do the same, but not for Google: it sends an object of unknown size there as one chunked request,
-// which Google refuses with signatures of version 4.
+// upload writes an object. minio-go can do the same, but not for Google: it sends an object of
+// unknown size there as one chunked request, which Google refuses with Signature Version 4.
 type upload struct {
 	b    *Bucket
 	name string
 	r    io.Reader
-	size int64        // -1 if it is not known
-	read int64        // how much r has given
+	size int64        // -1 if unknown
+	read int64        // bytes read from r so far
 	part bytes.Buffer // the content of the next request
 }
 
 func (u *upload) run(ctx context.Context) error {
-	most := u.b.part
+	bufSize := u.b.part
 	if u.size >= 0 {
-		most = min(most, u.size)
+		bufSize = min(bufSize, u.size)
 	}
-	u.part.Grow(int(most) + bytes.MinRead) // so that it never grows again
+	u.part.Grow(int(bufSize) + bytes.MinRead) // so that it never grows again
 	if err := u.next(); err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func (u *upload) run(ctx context.Context) error {
 		return err
 	}
 	if err = u.sendParts(ctx, core, id); err != nil { // the parts would stay and cost money
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
 		err = errors.Join(err, core.AbortMultipartUpload(ctx, u.b.name, u.name, id))
 	}

@@ -1,4 +1,5 @@
-// Package streams reads the items of streams from the state and the archive of a node, for its agent and for workers that are attached to it.
+// Package streams reads stream items from a node's state and archive, for its agent and for
+// attached workers.
 package streams
 
 import (
@@ -15,17 +16,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Source reads the items. Fresh gives a view with everything that is committed by now.
+// Source reads stream items. Fresh returns a view that contains everything committed so far.
 type Source struct {
 	Store   *state.Store
 	Fresh   func(context.Context) (*state.View, error)
 	Archive *archive.Reader
 }
 
-// Next gives the items from the given one on, at most so many, as soon as there are any. If none follow, it gives the reason.
-func (n Source) Next(ctx context.Context, workspace, stream string, item int64, most int) ([]state.Value, *state.Ending, error) {
+// Next returns up to limit items starting at item, blocking until there are any. If no more items
+// will follow, it returns the stream's ending.
+func (n Source) Next(ctx context.Context, workspace, stream string, item int64, limit int) ([]state.Value, *state.Ending, error) {
 	id, _ := state.ParseStreamID(stream)
-	for asked := false; ; {
+	for refreshed := false; ; {
 		view, err := n.Archive.WithRun(ctx, n.Store.View().Watching(), id.Run)
 		if err != nil {
 			return nil, unreadable(fmt.Errorf("run %s is archived and cannot be read now: %w", id.Run, err)), ctx.Err()
@@ -34,9 +36,9 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 		if view.Run(id.Run) == nil { // it is being archived or restored, so some of the items may be missing
 			s = nil
 		}
-		if s == nil && !asked { // this node may be a moment behind the leader
+		if s == nil && !refreshed { // this node may lag slightly behind the leader
 			_, err := n.Fresh(ctx)
-			if asked = err == nil; !asked && !clock.Pause(ctx, lookAgainSoon) {
+			if refreshed = err == nil; !refreshed && !clock.Pause(ctx, retryDelay) {
 				return nil, nil, ctx.Err()
 			}
 			continue
@@ -46,7 +48,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 		}
 		items, err := n.Archive.Items(ctx, view, id, item)
 		if len(items) > 0 {
-			return items[:min(most, len(items))], nil, nil
+			return items[:min(limit, len(items))], nil, nil
 		}
 		if err != nil && ctx.Err() == nil {
 			return nil, unreadable(err), nil
@@ -60,23 +62,24 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	}
 }
 
-// unreadable is the ending that readers get if the items of a stream cannot be read.
+// unreadable returns the ending that readers get if the items of a stream cannot be read.
 func unreadable(err error) *state.Ending {
 	return &state.Ending{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
 }
 
-// Workspace gives the workspace of a session, which may have been opened a moment ago.
+// Workspace returns the workspace of a session. It waits for the session, which may only just have
+// been opened.
 func (n Source) Workspace(ctx context.Context, session string) string {
 	for ctx.Err() == nil {
 		if s := n.Store.View().Session(session); s != nil {
 			return s.Workspace
 		}
-		clock.Pause(ctx, lookAgainSoon)
+		clock.Pause(ctx, retryDelay)
 	}
 	return ""
 }
 
-// Reads answers a worker's requests for items of streams.
+// Reads serves a worker's requests for stream items.
 type Reads struct {
 	Source    Source
 	Workspace func(context.Context) string
@@ -86,7 +89,7 @@ type Reads struct {
 	Open map[uint64]context.CancelFunc
 }
 
-// Read answers one request.
+// Read serves one request.
 func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +102,7 @@ func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
 	ctx, stop := context.WithCancel(ctx)
 	r.Open[q.Number] = stop
 	go func() {
-		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), q.Stream, max(q.Item, 0), max(q.Most, 1)) // a worker may say anything
+		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), q.Stream, max(q.Item, 0), max(q.Most, 1)) // a worker's values are not trusted
 		if err == nil {
 			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: q.Number, Items: items, Ending: ending}})
 		}
@@ -110,4 +113,4 @@ func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
 	}()
 }
 
-const lookAgainSoon = 50 * time.Millisecond
+const retryDelay = 50 * time.Millisecond

@@ -1,4 +1,4 @@
-// Package costs adds up what runs have used, by workflow, task, person, label or node.
+// Package costs aggregates the resource usage of runs by workflow, task, person, label or node.
 package costs
 
 import (
@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// periods is into how many equal parts the time is divided for charts.
+	// periods is the number of equal intervals into which charts divide the time range.
 	periods = 30
-	// trendAfter is from how many runs on a trend is given.
-	trendAfter = 6
+	// minTrendRuns is the minimum number of runs for which a trend is computed.
+	minTrendRuns = 6
 )
 
-// grouping names the rows in which a part of a run counts.
+// grouping returns the names of the rows that a run's Cost counts toward.
 type grouping func(*archive.Run, archive.Cost) []string
 
 var groupings = map[string]grouping{
@@ -32,7 +32,8 @@ var groupings = map[string]grouping{
 	"label":    byLabel(""),
 }
 
-// byLabel has a row for each value of a label, or of all labels if the name is empty.
+// byLabel returns a grouping with a row for each value of the named label, or of all labels if name
+// is empty.
 func byLabel(name string) grouping {
 	return func(r *archive.Run, _ archive.Cost) (rows []string) {
 		for key, value := range r.Labels {
@@ -47,7 +48,7 @@ func byLabel(name string) grouping {
 	}
 }
 
-// Sum adds up runs.
+// Sum aggregates the resource usage of runs.
 type Sum struct {
 	by    string
 	names grouping
@@ -55,16 +56,16 @@ type Sum struct {
 	total row
 }
 
-// row has the sum of some runs, and what is needed of each for medians.
+// row holds the total of a group of runs, and one sample per run for medians.
 type row struct {
 	sum     archive.Cost
 	samples []sample
-	latest  *archive.Run // that was counted
+	latest  *archive.Run // the last run that was added
 }
 
 type sample struct{ at, cpu, memory int64 }
 
-// NewSum begins a sum. by is workflow, task, run, person, label, label:NAME or node.
+// NewSum returns an empty Sum. by is workflow, task, run, person, label, label:NAME or node.
 func NewSum(by string) (*Sum, error) {
 	names := groupings[by]
 	if label, ok := strings.CutPrefix(by, "label:"); ok && label != "" {
@@ -76,7 +77,7 @@ func NewSum(by string) (*Sum, error) {
 	return &Sum{by: by, names: names, rows: map[string]*row{}}, nil
 }
 
-// Add counts a run in.
+// Add adds a run to the sum.
 func (s *Sum) Add(run *archive.Run) {
 	for _, c := range run.Costs {
 		s.total.add(run, c)
@@ -98,12 +99,13 @@ func (r *row) add(run *archive.Run, c archive.Cost) {
 	one.cpu, one.memory = one.cpu+c.CPU, max(one.memory, c.Memory)
 }
 
-// Document has at most so many rows, those with the most processor time first. The charts go from since to until.
-func (s *Sum) Document(since, until int64, most int) apitype.Costs {
+// Document returns at most maxRows rows, ordered by descending CPU time. The charts cover since to
+// until.
+func (s *Sum) Document(since, until int64, maxRows int) apitype.Costs {
 	names := slices.SortedFunc(maps.Keys(s.rows), func(a, b string) int {
 		return cmp.Or(cmp.Compare(s.rows[b].sum.CPU, s.rows[a].sum.CPU), strings.Compare(a, b))
 	})
-	doc := apitype.Costs{By: s.by, Since: since, Until: until, Rows: []apitype.Cost{}, More: max(0, len(names)-most), Total: s.total.document("", since, until)}
+	doc := apitype.Costs{By: s.by, Since: since, Until: until, Rows: []apitype.Cost{}, More: max(0, len(names)-maxRows), Total: s.total.document("", since, until)}
 	for _, name := range names[:len(names)-doc.More] {
 		doc.Rows = append(doc.Rows, s.rows[name].document(name, since, until))
 	}
@@ -112,7 +114,7 @@ func (s *Sum) Document(since, until int64, most int) apitype.Costs {
 
 func (r *row) document(name string, since, until int64) apitype.Cost {
 	slices.SortFunc(r.samples, func(a, b sample) int { return cmp.Compare(a.at, b.at) })
-	doc := apitype.Cost{Name: name, Runs: len(r.samples), Attempts: int(r.sum.Attempts), OutOfMemory: int(r.sum.Starved), MemoryMiBSeconds: r.sum.MemoryTime,
+	doc := apitype.Cost{Name: name, Runs: len(r.samples), Attempts: int(r.sum.Attempts), OutOfMemory: int(r.sum.OOMKilled), MemoryMiBSeconds: r.sum.MemoryTime,
 		CPUMs: r.sum.CPU / 1000, ReadBytes: r.sum.Read, WrittenBytes: r.sum.Written, MemoryHighest: r.sum.Memory, Exact: r.sum.Exact,
 		CPUMsOverTime: make([]int64, periods), MemoryOverTime: make([]int64, periods)}
 	var cpu, memory []int64
@@ -139,10 +141,11 @@ func median(values []int64) int64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// trend is by how many percent the median of the later half of the values is above that of the earlier half, nil if there are too few.
+// trend returns the percentage by which the median of the later half of values exceeds that of the
+// earlier half, or nil if there are too few values.
 func trend(values []int64) *int {
 	earlier := median(values[:len(values)/2])
-	if len(values) < trendAfter || earlier == 0 {
+	if len(values) < minTrendRuns || earlier == 0 {
 		return nil
 	}
 	return new(int(math.Round(100 * float64(median(values[len(values)/2:])-earlier) / float64(earlier))))

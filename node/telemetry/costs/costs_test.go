@@ -11,7 +11,7 @@ import (
 )
 
 // added adds up six runs of a report that grows, the latest first, and one run of something else.
-func added(t *testing.T, by string, most int) apitype.Costs {
+func added(t *testing.T, by string, limit int) apitype.Costs {
 	t.Helper()
 	sum, err := NewSum(by)
 	if err != nil {
@@ -25,12 +25,12 @@ func added(t *testing.T, by string, most int) apitype.Costs {
 		}})
 	}
 	sum.Add(&archive.Run{Module: "m", Target: "tidy", CreatedAt: 3000, Costs: []archive.Cost{{Task: "m/tidy", Node: "beta", Attempts: 1, CPU: 2000}}})
-	return sum.Document(0, 3000, most)
+	return sum.Document(0, 3000, limit)
 }
 
 func TestRows(t *testing.T) {
 	t.Parallel()
-	for by, want := range map[string]string{ // name, runs, processor time
+	for by, want := range map[string]string{ // name, runs, CPU time
 		"workflow":   "m/report 6 60, m/tidy 1 2",
 		"task":       "m/load 6 54, m/report 6 6, m/tidy 1 2",
 		"node":       "beta 7 32, alpha 6 30",

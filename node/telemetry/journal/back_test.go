@@ -10,8 +10,9 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 )
 
-// TestReadingBackGivesThePlainList: the lines of three writers, each in one to three of four journals, some twice. What was there is read back in pages
-// of any size, while more arrives, which Later reads. Together they are the plain list of all lines, in order.
+// TestReadingBackGivesThePlainList: the lines of three writers, each in one to three of four
+// journals, some twice. What was there is read back in pages of any size, while more arrives, which
+// Later reads. Together they are the plain list of all lines, in order.
 func TestReadingBackGivesThePlainList(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(40) {
@@ -95,7 +96,7 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 			}
 		}
 		want := slices.DeleteFunc(slices.Clone(all), func(e Entry) bool {
-			return e.Level < f.Level || f.Until > 0 && e.Timestamp >= f.Until || !f.ofSteps(e.ExecutionID) || !f.matchesText(e, func() bool { return false })
+			return e.Level < f.Level || f.Until > 0 && e.Timestamp >= f.Until || !f.matchesSteps(e.ExecutionID) || !f.matchesText(e, func() bool { return false })
 		})
 		slices.SortFunc(want, inOrder)
 		if !steady || busy && back.filtered() { // a line may come late after its journals have changed, or when it was late and others were left out

@@ -9,18 +9,19 @@ import (
 	"os"
 )
 
-// maxBlobKeys is how many keys a segment's index holds; a segment with more is read again by References.
+// maxBlobKeys is how many keys a segment's index holds; a segment with more is read again by
+// References.
 const maxBlobKeys = 4096
 
-// blobKeys are the blobs that the entries of a segment refer to.
+// blobKeys is the set of blobs that the entries of a segment reference.
 type blobKeys struct {
-	keys map[string]struct{}
-	many bool // more than maxBlobKeys: keys is empty, the segment tells
+	keys     map[string]struct{}
+	overflow bool // more than maxBlobKeys: keys is empty, and the segment must be read
 }
 
 func (b *blobKeys) add(keys []string) {
 	for _, key := range keys {
-		if b.many {
+		if b.overflow {
 			return
 		}
 		if b.keys == nil {
@@ -28,14 +29,14 @@ func (b *blobKeys) add(keys []string) {
 		}
 		b.keys[key] = struct{}{}
 		if len(b.keys) > maxBlobKeys {
-			b.keys, b.many = nil, true
+			b.keys, b.overflow = nil, true
 		}
 	}
 }
 
-// References yields the key of each blob that an entry kept here refers to: values that are blobs, and what their
-// references name (fragments). A key may come more than once. After an error the keys are not
-// complete, so no blob may be deleted.
+// References calls yield with the key of each blob that an entry in this journal references: values
+// that are blobs, and the fragments named by their references. A key may be yielded more than once.
+// After an error the keys are incomplete, so no blob may be deleted.
 func (j *Journal) References(yield func(key string)) error {
 	for s := range shards {
 		if err := j.indexShard(s); err != nil {
@@ -59,7 +60,7 @@ func (j *Journal) shardBlobs(shard int) (keys, large []string) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	for _, g := range j.shards[shard] {
-		if g.blobs.many {
+		if g.blobs.overflow {
 			large = append(large, g.path)
 		}
 		for key := range g.blobs.keys {
@@ -86,14 +87,14 @@ func readBlobs(path string, yield func(key string)) error {
 	return nil
 }
 
-// markers stand in the JSON of every entry that refers to a blob.
+// One of markers occurs in the JSON of every entry that references a blob.
 var markers = [][]byte{[]byte(`"blob"`), []byte(`"fragment"`)}
 
 func mayHaveBlobs(text []byte) bool {
 	return bytes.Contains(text, markers[0]) || bytes.Contains(text, markers[1])
 }
 
-// blobsOfRecord finds the keys in a record.
+// blobsOfRecord returns the blob keys in a record.
 func blobsOfRecord(payload []byte) (keys []string) {
 	if !mayHaveBlobs(payload) {
 		return nil
@@ -112,7 +113,7 @@ func blobsOfRecord(payload []byte) (keys []string) {
 	return keys
 }
 
-// blobsOf finds the keys in the values of an entry.
+// blobsOf returns the blob keys in the values of an entry.
 func blobsOf(values map[string]Value) (keys []string) {
 	for _, v := range values {
 		if v.Type == "blob" && v.Key != "" {
@@ -123,7 +124,7 @@ func blobsOf(values map[string]Value) (keys []string) {
 		}
 		var refs []json.RawMessage
 		if json.Unmarshal(v.References, &refs) != nil {
-			continue // no list of references
+			continue // not a list of references
 		}
 		for _, r := range refs {
 			if key := fragmentBlob(r); key != "" {
@@ -134,7 +135,8 @@ func blobsOf(values map[string]Value) (keys []string) {
 	return keys
 }
 
-// fragmentBlob is the key in ["fragment", format, key, size, metadata], empty for another reference.
+// fragmentBlob returns the key in ["fragment", format, key, size, metadata], or "" for any other
+// reference.
 func fragmentBlob(raw json.RawMessage) string {
 	var kind, format, key string
 	fields := []any{&kind, &format, &key}

@@ -15,9 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCopiesAreShownOnce: three writers, each entry in one to three of four journals, some twice, some late; clocks that
-// jump, filters, pages of any size, a journal that is away and comes back. Each matching entry is shown once, and each
-// execution's in order where nothing was away.
+// TestCopiesAreShownOnce: three writers, each entry in one to three of four journals, some twice,
+// some late; clocks that jump, filters, pages of any size, a journal that is away and comes back.
+// Each matching entry is shown once, and each execution's in order where nothing was away.
 func TestCopiesAreShownOnce(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {
@@ -116,7 +116,7 @@ func TestKeepFailsWithItsDisk(t *testing.T) {
 		return write(f, b)
 	}
 	defer j.Stop()
-	if err := j.Keep(t.Context(), encoded(t, line("r", "e", 1, "first"))...); !errors.Is(err, syscall.ENOSPC) {
+	if err := j.Append(t.Context(), encoded(t, line("r", "e", 1, "first"))...); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("a full disk: %v", err)
 	}
 	full = false
@@ -138,7 +138,7 @@ func TestKeepEndsWithItsContext(t *testing.T) {
 	defer close(hang)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := j.Keep(ctx, encoded(t, line("r", "e", 1, "x"))...); !errors.Is(err, context.DeadlineExceeded) {
+	if err := j.Append(ctx, encoded(t, line("r", "e", 1, "x"))...); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -170,7 +170,7 @@ func TestLinesAreFilteredByLevelAndPattern(t *testing.T) {
 
 func TestSeenNumbers(t *testing.T) {
 	t.Parallel()
-	var n numbers
+	var n seqSet
 	rng := rand.New(rand.NewPCG(1, 1))
 	model := map[uint64]bool{}
 	for range 300 {
@@ -210,12 +210,12 @@ func TestNumberingBeginsAnewWhenItHoldsTooMuch(t *testing.T) {
 		}
 		given[id] = true
 	}
-	for i := range numberedRuns + 10 {
+	for i := range maxNumberedRuns + 10 {
 		stamp(fmt.Sprint(i))
 	}
 	stamp("0")
 	stamp("0")
-	if len(n.last) > numberedRuns {
+	if len(n.last) > maxNumberedRuns {
 		t.Errorf("%d runs are counted for", len(n.last))
 	}
 }

@@ -7,23 +7,25 @@ import (
 	"slices"
 )
 
-// ErrBadCursor is returned for a cursor that no journal made.
+// ErrBadCursor is returned for a cursor that was not issued by a journal.
 var ErrBadCursor = errors.New("the log cursor is malformed: pass the cursor of an earlier answer, or none")
 
-// Cursor says how far each node's journal has been read, and which entries were shown. It is opaque, may be used with any
-// node, and is empty at the beginning.
+// Cursor records how far each node's journal has been read, and which entries were returned. It is
+// opaque, is valid on any node, and is initially empty.
 type Cursor string
 
-// Position says which entry of one journal was read last. Reading goes on behind it, or before it if it goes back.
+// Position identifies the last entry read from one journal. Reading continues after it, or before
+// it when reading backward.
 type Position struct {
 	Segment uint64 `json:"s"`
 	Offset  int64  `json:"o"`
 	Index   int    `json:"i"` // in the record at Offset, counted from 1; 0 is before all of them
 }
 
-// Cover says which entries of an origin a journal has passed on the way to the one at hand, that one included: From to To
-// without a hole. All but To did not match the query. A query that goes back has the complements of the numbers: so they grow there, too, and all
-// rules are the same.
+// Cover is the contiguous range From to To of an origin's entries that a journal scanned up to and
+// including the current entry. All but To did not match the query. A backward query uses the
+// bitwise complements of the sequence numbers, so that they still increase and the same rules
+// apply.
 type Cover struct {
 	Origin string `json:"w"`
 	From   uint64 `json:"f"`
@@ -32,11 +34,11 @@ type Cover struct {
 
 const maxCursor = 64 << 10
 
-// progress is the content of a cursor: positions by journal, and numbers by origin.
+// progress is the content of a cursor: positions by journal, and sequence numbers by origin.
 type progress struct {
 	Positions map[string]Position `json:"p"`
-	Seen      map[string]numbers  `json:"n"`
-	// From leaves out earlier entries, for a reader that has begun at the end.
+	Seen      map[string]seqSet   `json:"n"`
+	// From excludes earlier entries, for a reader that started at the end.
 	From int64 `json:"f,omitempty"`
 }
 
@@ -65,18 +67,19 @@ func (c Cursor) decode() (progress, error) {
 		p.Positions = map[string]Position{}
 	}
 	if p.Seen == nil {
-		p.Seen = map[string]numbers{}
+		p.Seen = map[string]seqSet{}
 	}
 	return p, nil
 }
 
-func (p progress) see(c Cover) { p.Seen[c.Origin] = p.Seen[c.Origin].add(c.From, c.To) }
+func (p progress) markSeen(c Cover) { p.Seen[c.Origin] = p.Seen[c.Origin].add(c.From, c.To) }
 
-// pass moves on in the journal of a page: behind its first n entries, and behind all that it has read if these are all of its entries.
-func (p progress) pass(page Page, n int) (moved bool) {
+// advance moves the position in the page's journal past the first n entries of the page, or past
+// everything that was scanned if those are all of its entries.
+func (p progress) advance(page Page, n int) (moved bool) {
 	if n == len(page.Covers) && page.End != (Position{}) {
 		for _, c := range page.Rest {
-			p.see(c)
+			p.markSeen(c)
 		}
 		p.Positions[page.Journal] = page.End
 		return true
@@ -85,7 +88,7 @@ func (p progress) pass(page Page, n int) (moved bool) {
 		p.Positions[page.Journal] = page.Positions[n-1]
 		for _, left := range page.Left[:min(n, len(page.Left))] {
 			for _, c := range left {
-				p.see(c)
+				p.markSeen(c)
 			}
 		}
 	} else if page.Top != (Position{}) {
@@ -96,42 +99,47 @@ func (p progress) pass(page Page, n int) (moved bool) {
 
 func (p progress) encode() Cursor {
 	b, err := json.Marshal(p)
-	if err != nil { // cannot be: strings and numbers
+	if err != nil { // cannot happen: only strings and numbers
 		return ""
 	}
 	return Cursor(base64.RawURLEncoding.EncodeToString(b))
 }
 
-// Page is an answer: of one journal, or merged from several. It travels between nodes as JSON.
+// Page is the result of a query, from one journal or merged from several. It is sent between nodes
+// as JSON.
 type Page struct {
 	Entries []Entry `json:"entries"`
-	Cursor  Cursor  `json:"cursor,omitempty"` // pass it as After; empty when nothing was passed
+	Cursor  Cursor  `json:"cursor,omitempty"` // pass it as After; empty if nothing was scanned
 	More    bool    `json:"more,omitempty"`   // the limit ended the page, not the log
 
-	// Of one journal only: whose it is, and of each entry the position after it and what was passed.
+	// Set only for a single journal: its id and, for each entry, the position after it and the
+	// range scanned.
 	Journal   string     `json:"journal,omitempty"`
 	Positions []Position `json:"positions,omitempty"`
 	Covers    []Cover    `json:"covers,omitempty"`
-	// Where reading ended, and what was passed behind the last entry of each origin. Older nodes do not say it.
+	// End is where reading ended, and Rest is what was scanned after the last entry of each origin.
+	// Older nodes omit both.
 	End  Position `json:"end,omitzero"`
 	Rest []Cover  `json:"rest,omitempty"`
 
-	// Left has what the query has left out before each entry. Without it, a reader who goes on in the middle of a page would take it for missing.
+	// Left holds what the query filtered out before each entry. Without it, a reader that resumes
+	// in the middle of a page would treat those entries as missing.
 	Left [][]Cover `json:"left,omitempty"`
 
-	// Late are entries behind the end of a page that was read back, which belong to it by their time. The page has no position for them.
+	// Late holds entries beyond the end of a backward page that belong in the page by timestamp.
+	// The page has no positions for them.
 	Late       []Entry `json:"late,omitempty"`
 	LateCovers []Cover `json:"lateCovers,omitempty"`
 
-	Back    bool     `json:"back,omitempty"`    // the newest are first
-	Top     Position `json:"top,omitzero"`      // of one journal: the place behind its entries, when reading back began there
-	Later   Cursor   `json:"later,omitempty"`   // merged, when reading back began: gives what comes after the newest entry
-	Reached int64    `json:"reached,omitempty"` // the time, in ms, of the entry that was looked at last
-	Silent  int      `json:"silent,omitempty"`  // how many nodes have not answered, so that entries which only they have are missing
+	Back    bool     `json:"back,omitempty"`    // newest entries first
+	Top     Position `json:"top,omitzero"`      // single journal: the position after its entries, if a backward read started there
+	Later   Cursor   `json:"later,omitempty"`   // merged, at the start of a backward read: yields what follows the newest entry
+	Reached int64    `json:"reached,omitempty"` // the time, in ms, of the last entry scanned
+	Silent  int      `json:"silent,omitempty"`  // number of nodes that did not respond; entries that only they have are missing
 }
 
-// turned gives the entries of a page that was read back as one that was not, without a way to go on.
-func (p Page) turned() Page {
+// reversed converts a backward page to a forward page that cannot be continued.
+func (p Page) reversed() Page {
 	out := Page{Entries: p.Entries, Journal: p.Journal, Positions: p.Positions, Covers: p.Covers}
 	slices.Reverse(out.Entries)
 	slices.Reverse(out.Positions)
@@ -142,7 +150,7 @@ func (p Page) turned() Page {
 	return out
 }
 
-// whole tells whether each entry has its position and its cover.
-func (p Page) whole() bool {
+// wellFormed reports whether each entry has a position and a cover.
+func (p Page) wellFormed() bool {
 	return len(p.Positions) == len(p.Entries) && len(p.Covers) == len(p.Entries) && len(p.LateCovers) == len(p.Late)
 }

@@ -27,10 +27,11 @@ type Entry struct {
 	Level       int              `json:"level"`
 	Template    *string          `json:"template"`
 	Values      map[string]Value `json:"values,omitempty"`
-	Metric      *Metric          `json:"metric,omitempty"` // instead of a text
+	Metric      *Metric          `json:"metric,omitempty"` // set instead of a message
 }
 
-// Metric is a point of a series, or, with a Definition, how the series is drawn. At is its place on the x axis.
+// Metric is a point of a series or, if Definition is set, describes how the series is drawn. At is
+// the point's x coordinate.
 type Metric struct {
 	Key        string          `json:"key"`
 	Value      float64         `json:"value"`
@@ -38,23 +39,24 @@ type Metric struct {
 	Definition json.RawMessage `json:"definition,omitempty"`
 }
 
-// An entry whose encoding is longer than cutAbove loses its values, and the part of its text behind maxText. The rest always takes less than maxEntry,
-// however many characters are escaped.
+// An entry whose encoding exceeds truncateThreshold loses its values, and its text is truncated to
+// maxText. The result is always smaller than maxEntry, however many characters are escaped.
 const (
-	maxEntry = 1 << 20
-	cutAbove = 512 << 10
-	maxText  = 128 << 10
+	maxEntry          = 1 << 20
+	truncateThreshold = 512 << 10
+	maxText           = 128 << 10
 )
 
 var errNoRun = errors.New("a log entry names no run: set RunID")
 
-// Line is an encoded entry. It is sent to other nodes and written to disk as it is, so it names its run, although its record does too.
+// Line is an encoded entry. It is sent to other nodes and written to disk unchanged, so it includes
+// its run id, even though its record does too.
 type Line struct {
 	Run  string
 	JSON json.RawMessage
 }
 
-// Encode makes the line of an entry.
+// Encode encodes an entry as a Line.
 func Encode(e Entry) (Line, error) {
 	if e.RunID == "" {
 		return Line{}, errNoRun
@@ -63,7 +65,7 @@ func Encode(e Entry) (Line, error) {
 		return Line{}, errors.New("the ids of a log entry are too long")
 	}
 	text, err := json.Marshal(e)
-	if err == nil && len(text) > cutAbove {
+	if err == nil && len(text) > truncateThreshold {
 		text, err = json.Marshal(shorten(e, len(text)))
 	}
 	if err != nil {
@@ -72,7 +74,7 @@ func Encode(e Entry) (Line, error) {
 	return Line{e.RunID, text}, nil
 }
 
-// ReadLine gives the line that another node has encoded.
+// ReadLine parses a line that another node has encoded.
 func ReadLine(text json.RawMessage) (Line, error) {
 	var e struct {
 		RunID string `json:"runId"`
@@ -100,7 +102,7 @@ func AppendList(b []byte, lines []Line) []byte {
 	return append(b, ']')
 }
 
-// shorten cuts an entry whose encoding has size bytes.
+// shorten truncates an entry whose encoding has size bytes.
 func shorten(e Entry, size int) Entry {
 	text := ""
 	if e.Template != nil {

@@ -94,7 +94,7 @@ func writeForEver(dir string) {
 	for i := 0; err == nil; i++ {
 		var l Line
 		if l, err = Encode(line("r", "e", int64(i), fmt.Sprint("line ", i))); err == nil {
-			err = j.Keep(context.Background(), l)
+			err = j.Append(context.Background(), l)
 		}
 		if err == nil {
 			_, err = fmt.Println(i)
@@ -160,7 +160,7 @@ func TestFailedWritesCanBeRepeated(t *testing.T) {
 	}
 	t.Cleanup(j.Stop)
 	for i := range 3 {
-		for j.Keep(t.Context(), encoded(t, line("r", "e", int64(i), fmt.Sprint("line ", i)))...) != nil {
+		for j.Append(t.Context(), encoded(t, line("r", "e", int64(i), fmt.Sprint("line ", i)))...) != nil {
 			continue
 		}
 	}

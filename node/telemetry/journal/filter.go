@@ -14,22 +14,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// maxPattern is how many instructions the pattern of a search may have.
+// maxPattern is the maximum number of instructions in a compiled search pattern.
 const maxPattern = 1000
 
-// BadPatternError is a Grep that cannot be used.
+// BadPatternError reports an invalid Query.Grep.
 type BadPatternError struct{ Reason string }
 
 func (e *BadPatternError) Error() string {
 	return "the regular expression cannot be used: " + e.Reason
 }
 
-// filter is the part of a query that a single entry decides.
+// filter is the part of a query that can be evaluated on a single entry.
 type filter struct {
 	Query
-	grep *regex.Pattern // nil: all
-	part string         // what the JSON of an entry has if its template alone matches grep
-	fold bool           // part is in small letters, and the JSON may have others
+	grep    *regex.Pattern // nil matches everything
+	literal string         // occurs in an entry's JSON if its template alone matches grep
+	fold    bool           // literal is lowercase, and is matched case-insensitively
 }
 
 func newFilter(q Query) (filter, error) {
@@ -47,7 +47,7 @@ func newFilter(q Query) (filter, error) {
 		text = strings.ToLower(text)
 	}
 	if part, err := json.Marshal(text); err == nil {
-		f.part, f.fold = string(part[1:len(part)-1]), fold
+		f.literal, f.fold = string(part[1:len(part)-1]), fold
 	}
 	return f, nil
 }
@@ -55,47 +55,49 @@ func newFilter(q Query) (filter, error) {
 // escapeSequence is the JSON form of the character that begins color codes, which may split a word.
 const escapeSequence = `\u001b`
 
-// match decodes an entry if it matches. It may say no when over says yes.
-func (f filter) match(h head, over func() bool) (Entry, bool, error) {
-	if h.level < int64(f.Level) || h.at < f.From || f.Until > 0 && h.at >= f.Until || !f.ofSteps(h.said) ||
-		!f.hasPart(h.json) && !strings.Contains(h.json, `"values":`) && !strings.Contains(h.json, escapeSequence) {
+// match decodes an entry if it matches. It may report no match once cancelled returns true.
+func (f filter) match(h head, cancelled func() bool) (Entry, bool, error) {
+	if h.level < int64(f.Level) || h.at < f.From || f.Until > 0 && h.at >= f.Until || !f.matchesSteps(h.execution) ||
+		!f.mayContainLiteral(h.json) && !strings.Contains(h.json, `"values":`) && !strings.Contains(h.json, escapeSequence) {
 		return Entry{}, false, nil
 	}
 	e, err := h.entry(f.RunID)
-	return e, err == nil && f.matches(e, over), err
+	return e, err == nil && f.matches(e, cancelled), err
 }
 
-func (f filter) matches(e Entry, over func() bool) bool {
+func (f filter) matches(e Entry, cancelled func() bool) bool {
 	return (f.ExecutionID == "" || e.ExecutionID == f.ExecutionID || strings.HasPrefix(e.ExecutionID, f.ExecutionID+":")) &&
 		(len(f.Workspaces) == 0 || slices.Contains(f.Workspaces, e.WorkspaceID)) &&
-		f.matchesMetric(e.Metric) && f.matchesText(e, over)
+		f.matchesMetric(e.Metric) && f.matchesText(e, cancelled)
 }
 
-// hasPart may say yes to a text without the part, never no to one that has it.
-func (f filter) hasPart(text string) bool {
+// mayContainLiteral reports whether text may contain f.literal. It allows false positives but no
+// false negatives.
+func (f filter) mayContainLiteral(text string) bool {
 	if !f.fold {
-		return strings.Contains(text, f.part)
+		return strings.Contains(text, f.literal)
 	}
 	for _, c := range []byte(text) {
-		if c >= utf8.RuneSelf { // some letters have more than two forms
+		if c >= utf8.RuneSelf { // some letters have more than two case forms
 			return true
 		}
 	}
-	return strings.Contains(strings.ToLower(text), f.part)
+	return strings.Contains(strings.ToLower(text), f.literal)
 }
 
-// matchesText looks at the words as people see them, and at the text as it was printed.
-func (f filter) matchesText(e Entry, over func() bool) bool {
+// matchesText reports whether the pattern matches the entry's text, either as displayed or as it
+// was printed.
+func (f filter) matchesText(e Entry, cancelled func() bool) bool {
 	if f.grep == nil {
 		return true
 	}
 	text := Text(e)
-	words := escape.Plain(text)
-	return f.grep.Match(words, over) || words != text && f.grep.Match(text, over)
+	plain := escape.Plain(text)
+	return f.grep.Match(plain, cancelled) || plain != text && f.grep.Match(text, cancelled)
 }
 
-// ofSteps tells whether an execution, RUN:STEP:ATTEMPT, is of one of the steps.
-func (f filter) ofSteps(execution string) bool {
+// matchesSteps reports whether an execution, RUN:STEP:ATTEMPT, belongs to one of f.Steps.
+func (f filter) matchesSteps(execution string) bool {
 	if len(f.Steps) == 0 {
 		return true
 	}
@@ -115,8 +117,9 @@ func (f filter) matchesMetric(m *Metric) bool {
 
 var placeholder = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
-// Text is an entry as a line, and what Grep looks at: the template with its placeholders filled, other values behind it as key=value in the order
-// of their keys. Values are JSON, strings without quotes; those kept as blobs are not read.
+// Text renders an entry as the line that Grep matches against: the template with its placeholders
+// filled in, followed by the other values as key=value, sorted by key. Values are JSON, with
+// strings unquoted. Values stored as blobs are not read.
 func Text(e Entry) string {
 	out := ""
 	if e.Template != nil {

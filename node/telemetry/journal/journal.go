@@ -1,4 +1,4 @@
-// Package journal keeps the log lines of executions in files on this node, never in Raft.
+// Package journal stores the log lines of executions in files on this node, never in Raft.
 package journal
 
 import (
@@ -18,12 +18,12 @@ import (
 // ErrStopped is returned by a journal that was stopped.
 var ErrStopped = errors.New("the journal is stopped and takes no entries")
 
-// Options are the sizes that may be chosen; zero values are the defaults.
+// Options configures the sizes of a Journal. Zero values select the defaults.
 type Options struct {
-	MaxBytes int64 // of all segments; 1 GiB. The oldest segments go first
+	MaxBytes int64 // total size of all segments; default 1 GiB. The oldest are dropped first
 }
 
-// Journal is the log of one node. It takes entries until Stop, and queries also after that.
+// Journal is the log of one node. It accepts entries until Stop, and queries even after that.
 type Journal struct {
 	dir         string
 	id          string
@@ -49,7 +49,8 @@ type Journal struct {
 	nextSub int
 }
 
-// Open opens the journal in a directory, and repairs files that a killed process has left incomplete.
+// Open opens the journal in a directory, and repairs files that a killed process has left
+// incomplete.
 func Open(dir string, logger hclog.Logger, o Options) (*Journal, error) {
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 1 << 30
@@ -68,15 +69,15 @@ func Open(dir string, logger hclog.Logger, o Options) (*Journal, error) {
 		return nil, fmt.Errorf("cannot make the journal's directory: %w", err)
 	}
 	var err error
-	if j.id, err = identity(filepath.Join(dir, "id")); err != nil {
+	if j.id, err = loadOrCreateID(filepath.Join(dir, "id")); err != nil {
 		return nil, err
 	}
 	return j, j.load()
 }
 
-// identity names the journal in cursors. It lives with the segments, so that
-// an emptied directory is another journal.
-func identity(path string) (string, error) {
+// loadOrCreateID returns the id that names the journal in cursors. It is stored with the segments,
+// so that an emptied directory becomes a different journal.
+func loadOrCreateID(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err == nil && len(strings.TrimSpace(string(b))) == 16 {
 		return strings.TrimSpace(string(b)), nil
@@ -99,7 +100,7 @@ func identity(path string) (string, error) {
 	return id, nil
 }
 
-// Stop waits for the present write, and ends the segments. It may be called again.
+// Stop waits for any write in progress, and closes the segments. It is idempotent.
 func (j *Journal) Stop() {
 	j.writing <- struct{}{}
 	defer func() { <-j.writing }()
@@ -109,21 +110,22 @@ func (j *Journal) Stop() {
 	}
 }
 
-// Stats are counts since Open.
+// Stats holds counters since Open.
 type Stats struct {
-	Bytes           int64 // of all segments now
-	Damaged         int64 // damaged places found
+	Bytes           int64 // current size of all segments
+	Damaged         int64 // corrupt regions found
 	DroppedSegments int64
 }
 
-// Stats returns the counts.
+// Stats returns the journal's counters.
 func (j *Journal) Stats() Stats {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	return Stats{Bytes: j.total, Damaged: j.damaged.Load(), DroppedSegments: j.droppedSegments.Load()}
 }
 
-// Subscribe signals that entries of a run were written since the last receive.
+// Subscribe returns a channel that fires when entries of a run have been written since the last
+// receive, and a function that unsubscribes.
 func (j *Journal) Subscribe(runID string) (<-chan struct{}, func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

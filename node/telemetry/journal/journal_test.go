@@ -44,7 +44,7 @@ func line(run, execution string, ts int64, text string) Entry {
 // keep writes entries, all at once.
 func keep(t testing.TB, j *Journal, entries ...Entry) {
 	t.Helper()
-	must(t, j.Keep(t.Context(), encoded(t, entries...)...))
+	must(t, j.Append(t.Context(), encoded(t, entries...)...))
 }
 
 func encoded(t testing.TB, entries ...Entry) (lines []Line) {
@@ -126,7 +126,8 @@ func TestEntriesComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
-// TestCursorsHoldOverPagesAndRestarts reads in pages of every size while the journal grows and restarts.
+// TestCursorsHoldOverPagesAndRestarts reads in pages of every size while the journal grows and
+// restarts.
 func TestCursorsHoldOverPagesAndRestarts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -169,7 +170,7 @@ func TestRefusals(t *testing.T) {
 	keep(t, j, line("r", "e", 1, "x"))
 	j.Stop()
 	j.Stop()
-	if err := j.Keep(t.Context(), encoded(t, line("r", "e", 1, "x"))...); !errors.Is(err, ErrStopped) {
+	if err := j.Append(t.Context(), encoded(t, line("r", "e", 1, "x"))...); !errors.Is(err, ErrStopped) {
 		t.Errorf("keep after stop: %v", err)
 	}
 	if got := readAll(t, j, Query{RunID: "r"}); len(got) != 1 {

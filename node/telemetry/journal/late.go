@@ -5,14 +5,16 @@ import (
 	"strconv"
 )
 
-// lateBytes is how far a page that is read back looks on for entries that belong to it by their time. A busy node sends its lines late, so those of others
-// have arrived before them, although they were said after them.
+// lateBytes is how far a backward read scans beyond a full page for entries that belong in it by
+// timestamp. A busy node sends its lines late, so lines of other nodes can arrive first even though
+// they were logged later.
 const lateBytes = 4 << 20
 
 var timeField = []byte(`"timestamp":`)
 
-// newestOf is about when the last entry of a record was said, in ms. Other fields of that name make it wrong, which only costs time or order.
-func newestOf(payload []byte) int64 {
+// lastTimestamp returns the approximate timestamp of a record's last entry, in ms. Other fields
+// with the same name can make it wrong, which affects only speed or ordering.
+func lastTimestamp(payload []byte) int64 {
 	at := bytes.LastIndex(payload, timeField)
 	if at < 0 {
 		return 0
@@ -23,13 +25,14 @@ func newestOf(payload []byte) int64 {
 	return ms
 }
 
-// lookOn takes the entries of a record that are newer than the oldest one of the page, which is full. It returns false when it has looked far enough.
-func (r *reader) lookOn(rec record, segment uint64) bool {
+// collectLate collects the entries of a record that are newer than the oldest entry of the page,
+// which is full. It returns false when it has scanned far enough.
+func (r *reader) collectLate(rec record, segment uint64) bool {
 	if r.ahead += int(rec.size); r.ahead > lateBytes || len(r.page.Late) > r.Limit+MaxPage || len(r.page.Entries) == 0 {
 		return false
 	}
 	oldest := r.page.Entries[len(r.page.Entries)-1].Timestamp
-	if newestOf(rec.payload) <= oldest {
+	if lastTimestamp(rec.payload) <= oldest {
 		return true
 	}
 	for i, h := range headsOf(rec, r.RunID) {
@@ -40,7 +43,7 @@ func (r *reader) lookOn(rec record, segment uint64) bool {
 		if h.at <= oldest || taken || r.seen[c.Origin].has(c.To) {
 			continue
 		}
-		if e, matches, err := r.match(h, r.over); matches && err == nil {
+		if e, matches, err := r.match(h, r.cancelled); matches && err == nil {
 			r.page.Late = append(r.page.Late, e)
 			r.page.LateCovers = append(r.page.LateCovers, c)
 		}

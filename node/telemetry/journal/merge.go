@@ -8,29 +8,31 @@ import (
 	"time"
 )
 
-var errTornPage = errors.New("a page of a journal says not of each entry where it stands")
+var errMalformedPage = errors.New("a page of a journal says not of each entry where it stands")
 
-// candidate is an entry that was not returned yet.
+// candidate is an entry that has not been returned yet.
 type candidate struct {
 	Cover
 	entry Entry
-	at    int64 // its time; negative when reading back
-	last  bool  // of a page that has more: what follows there may come next
-	late  bool  // of Page.Late
+	at    int64 // its timestamp; negated when reading backward
+	last  bool  // last of a page with More, whose next entry may come next
+	late  bool  // from Page.Late
 }
 
-// Merge joins the pages of several journals that answered one query with the same After. An entry that several journals have comes once. Entries are
-// ordered by time. Within one origin, and so within one execution, they keep the order of their numbers, whatever the clock did. limit bounds the
-// entries; 0 is all. If a journal gave no page, the next query continues it from After. A page without entries may have More: then it only had entries
-// that were returned before. Pages that were read back give the newest entries first, and Later.
+// Merge merges the pages that several journals returned for one query with the same After. An entry
+// held by several journals appears once. Entries are ordered by time, but within one origin, and so
+// within one execution, they stay in sequence order regardless of the clock. limit is the maximum
+// number of entries; 0 means no limit. If a journal returned no page, the next query resumes it
+// from After. A page without entries may have More set, which means that it had only entries that
+// were returned before. Backward pages yield the newest entries first, and set Later.
 func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	read, err := after.decode()
 	if err != nil {
 		return Page{}, err
 	}
 	for _, p := range pages {
-		if !p.whole() {
-			return Page{}, errTornPage
+		if !p.wellFormed() {
+			return Page{}, errMalformedPage
 		}
 	}
 	pages = slices.Clone(pages)
@@ -40,7 +42,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	more := slices.ContainsFunc(pages, func(p Page) bool { return p.More })
 	out := Page{Entries: []Entry{}, More: more, Back: back, Reached: reached(pages, back)}
 	for !stale {
-		i := next(read, streams, more)
+		i := nextStream(read, streams, more)
 		if i < 0 {
 			break
 		}
@@ -51,7 +53,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 		c := streams[i][0]
 		streams[i] = streams[i][1:]
 		out.Entries = append(out.Entries, c.entry)
-		read.see(c.Cover)
+		read.markSeen(c.Cover)
 		if c.last {
 			break
 		}
@@ -62,43 +64,43 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 		for k < len(p.Covers) && read.Seen[p.Covers[k].Origin].has(p.Covers[k].To) {
 			k++
 		}
-		moved = read.pass(p, k) || moved
+		moved = read.advance(p, k) || moved
 	}
 	if moved || len(out.Entries) > 0 {
 		out.Cursor = read.encode()
 	}
 	if back && after == "" {
-		out.Later = later(out, pages)
+		out.Later = laterCursor(out, pages)
 	}
 	return out, nil
 }
 
-// skew is how much the clocks of nodes may differ without harm.
-const skew = time.Minute
+// maxClockSkew is the tolerated difference between the clocks of nodes.
+const maxClockSkew = time.Minute
 
-// later makes the cursor for what arrives after a first page that was read back. What is older than this page belongs to those before it, even if a
-// node that was away brings it now.
-func later(out Page, pages []Page) Cursor {
-	read := progress{Positions: map[string]Position{}, Seen: map[string]numbers{}}
+// laterCursor returns the cursor for entries that arrive after the first backward page. Entries
+// older than that page belong to the earlier pages, even if a node that was away delivers them now.
+func laterCursor(out Page, pages []Page) Cursor {
+	read := progress{Positions: map[string]Position{}, Seen: map[string]seqSet{}}
 	for _, p := range pages {
 		if p.Top != (Position{}) {
 			read.Positions[p.Journal] = Position{Segment: p.Top.Segment, Offset: p.Top.Offset}
 		}
 		for _, c := range slices.Concat(p.Covers, p.LateCovers, p.Rest) {
 			if newest := ^c.From; c.From <= c.To {
-				read.see(Cover{c.Origin, min(1, newest), newest})
+				read.markSeen(Cover{c.Origin, min(1, newest), newest})
 			}
 		}
 	}
 	if n := len(out.Entries); out.More && n > 0 {
-		read.From = out.Entries[n-1].Timestamp - skew.Milliseconds()
+		read.From = out.Entries[n-1].Timestamp - maxClockSkew.Milliseconds()
 	} else if out.More {
-		read.From = out.Reached - skew.Milliseconds()
+		read.From = out.Reached - maxClockSkew.Milliseconds()
 	}
 	return read.encode()
 }
 
-// reached is the time up to which all journals that have more were read.
+// reached returns the time up to which all journals with more entries have been read.
 func reached(pages []Page, back bool) (at int64) {
 	for _, p := range pages {
 		if p.More && p.Reached > 0 && (at == 0 || (p.Reached > at) == back) {
@@ -108,11 +110,12 @@ func reached(pages []Page, back bool) (at int64) {
 	return at
 }
 
-// unseen sorts the entries that were not returned yet, by origin and number. stale means that a page with More has nothing new, so the following ones
-// have to be read before anything is returned.
+// unseen returns the entries that have not been returned yet, sorted by origin and sequence number.
+// stale reports that a page with More has nothing new, so further pages must be read before
+// anything is returned.
 func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stale bool) {
 	byOrigin := map[string]map[uint64]*candidate{}
-	of := func(origin string) map[uint64]*candidate {
+	forOrigin := func(origin string) map[uint64]*candidate {
 		if byOrigin[origin] == nil {
 			byOrigin[origin] = map[uint64]*candidate{}
 		}
@@ -124,7 +127,7 @@ func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stal
 			if read.Seen[c.Origin].has(c.To) {
 				continue
 			}
-			known := of(c.Origin)
+			known := forOrigin(c.Origin)
 			if known[c.To] == nil {
 				known[c.To] = &candidate{Cover: c, entry: p.Entries[k], at: p.Entries[k].Timestamp}
 				if back {
@@ -135,7 +138,7 @@ func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stal
 			newest.From = min(newest.From, c.From)
 		}
 		for k, c := range p.LateCovers {
-			if known := of(c.Origin); known[c.To] == nil && !read.Seen[c.Origin].has(c.To) {
+			if known := forOrigin(c.Origin); known[c.To] == nil && !read.Seen[c.Origin].has(c.To) {
 				known[c.To] = &candidate{Cover: c, entry: p.Late[k], at: -p.Late[k].Timestamp, late: true}
 			}
 		}
@@ -163,9 +166,10 @@ func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stal
 	return streams, stale
 }
 
-// next chooses the stream whose head comes next, -1 when all are empty: the earliest. While a journal has more, one before
-// which numbers are missing waits for the others, as they may follow there.
-func next(read progress, streams [][]candidate, more bool) int {
+// nextStream returns the index of the stream with the earliest head, or -1 if all are empty. While
+// a journal has more entries, a head that follows a gap in the sequence numbers waits for the other
+// streams, because that journal may still fill the gap.
+func nextStream(read progress, streams [][]candidate, more bool) int {
 	best, bestWaits := -1, false
 	for i, s := range streams {
 		if len(s) == 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMergedPagesLoseAndRepeatNothing: three journals with clocks that jump, pages of random size, a journal that is
-// silent for a while; each execution's lines come once and in order.
+// TestMergedPagesLoseAndRepeatNothing: three journals with clocks that jump, pages of random size,
+// a journal that is silent for a while; each execution's lines come once and in order.
 func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {

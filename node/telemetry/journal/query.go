@@ -13,56 +13,58 @@ import (
 )
 
 const (
-	// MaxPage is the most entries one page holds.
+	// MaxPage is the maximum number of entries in a page.
 	MaxPage      = 1000
 	maxPageBytes = 8 << 20
 )
 
-// Kind selects entries of a journal of metrics.
+// Kind selects a kind of entry in a metrics journal.
 type Kind string
 
-// The kinds of entries; "" is all.
+// The kinds of entries. "" selects all.
 const (
 	Points      Kind = "points"
 	Definitions Kind = "definitions"
 )
 
-// Query asks for entries of one run.
+// Query selects entries of one run.
 type Query struct {
 	RunID       string   `json:"runId"`
 	ExecutionID string   `json:"executionId,omitempty"` // or a step's id, for all of its attempts; empty: all
 	Workspaces  []string `json:"workspaces,omitempty"`  // empty: all
 	After       Cursor   `json:"after,omitempty"`
-	From        int64    `json:"from,omitempty"`  // ms; earlier ones are left out
-	Level       int      `json:"level,omitempty"` // lower ones are left out
-	Grep        string   `json:"grep,omitempty"`  // regular expression (RE2); lines without a match are left out
+	From        int64    `json:"from,omitempty"`  // ms; earlier entries are excluded
+	Level       int      `json:"level,omitempty"` // lower levels are excluded
+	Grep        string   `json:"grep,omitempty"`  // regular expression (RE2) that lines must match
 	Kind        Kind     `json:"kind,omitempty"`
-	Keys        []string `json:"keys,omitempty"`  // of metrics; empty: all
+	Keys        []string `json:"keys,omitempty"`  // metric keys; empty: all
 	Limit       int      `json:"limit,omitempty"` // 0 or above MaxPage: MaxPage
-	Bytes       int      `json:"bytes,omitempty"` // about how many a page has; 0 or above 8 MiB: 8 MiB
-	Last        int      `json:"last,omitempty"`  // only so many, the newest; the page then has no cursor
+	Bytes       int      `json:"bytes,omitempty"` // approximate page size; 0 or above 8 MiB: 8 MiB
+	Last        int      `json:"last,omitempty"`  // return only the newest Last entries, without a cursor
 
-	Until int64 `json:"until,omitempty"` // ms; this and later ones are left out
+	Until int64 `json:"until,omitempty"` // ms; entries at or after it are excluded
 	Steps Steps `json:"steps,omitempty"` // empty: all
-	// Back gives the newest entries first, and After goes on towards the beginning.
+	// Back returns the newest entries first. After then continues toward the beginning.
 	Back bool `json:"back,omitempty"`
-	// Patience ends a search that finds little: its page may have no entry and yet More. 0 is as long as it takes.
-	Patience time.Duration `json:"patience,omitempty"`
+	// Timeout is the timeout of a search with few matches. When it expires, the page may have More
+	// set but no entries. Zero means no timeout.
+	Timeout time.Duration `json:"patience,omitempty"`
 }
 
-// Answers tells whether a page of another node is an answer: nodes of older versions do not know all fields, and send what was not asked for.
-func (q Query) Answers(p Page) bool {
+// SatisfiedBy reports whether a page from another node is a valid response to q. Nodes of older
+// versions ignore some fields, and return entries that were not requested.
+func (q Query) SatisfiedBy(p Page) bool {
 	if p.Back != q.Back || q.Last > 0 && p.More {
 		return false
 	}
 	read, err := q.After.decode()
 	f := filter{Query: q}
 	return err == nil && !slices.ContainsFunc(p.Entries, func(e Entry) bool {
-		return e.Timestamp < max(q.From, read.From) || q.Until > 0 && e.Timestamp >= q.Until || !f.ofSteps(e.ExecutionID)
+		return e.Timestamp < max(q.From, read.From) || q.Until > 0 && e.Timestamp >= q.Until || !f.matchesSteps(e.ExecutionID)
 	})
 }
 
-// Steps are ranges of step numbers, the first and the last of each.
+// Steps is a list of inclusive ranges of step numbers.
 type Steps [][2]int
 
 func (s Steps) has(number int) bool {
@@ -78,15 +80,15 @@ func (s Steps) has(number int) bool {
 	return found
 }
 
-// stretch is a part of a segment that may hold records of the run.
-type stretch struct {
+// segmentRange is a part of a segment that may hold records of the run.
+type segmentRange struct {
 	seq      uint64
 	path     string
 	from, to int64
 }
 
-// Query reads this journal, in the order of arrival. Entries that wait to be
-// written are not seen yet. It ends with ctx, whose error it then gives.
+// Query reads this journal in arrival order. Entries that are still waiting to be written are not
+// visible. If ctx is done, Query returns its error.
 func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.RunID == "" {
 		return Page{}, errNoRun
@@ -110,12 +112,12 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	}
 	q.From = max(q.From, read.From)
 	f.Query = q
-	r := reader{filter: f, over: func() bool { return ctx.Err() != nil }, start: read.Positions[j.id], seen: read.Seen, room: q.Bytes, passed: map[string]Cover{}, left: map[string]numbers{},
+	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: read.Positions[j.id], seen: read.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
 		page: Page{Entries: []Entry{}, Journal: j.id, Back: q.Back}}
-	if q.Patience > 0 {
-		r.enough = time.Now().Add(q.Patience)
+	if q.Timeout > 0 {
+		r.deadline = time.Now().Add(q.Timeout)
 	}
-	parts, err := j.stretches(q.RunID, r.start, q.Back)
+	parts, err := j.segmentRanges(q.RunID, r.start, q.Back)
 	if err != nil {
 		return Page{}, err
 	}
@@ -126,7 +128,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		if q.Back {
 			i = len(parts) - 1 - i
 		}
-		if err := j.readStretch(&r, parts[i]); err != nil {
+		if err := j.scanRange(&r, parts[i]); err != nil {
 			return Page{}, err
 		}
 		if err := ctx.Err(); err != nil {
@@ -137,13 +139,13 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		}
 	}
 	if q.Last > 0 {
-		return r.page.turned(), nil
+		return r.page.reversed(), nil
 	}
 	if !slices.ContainsFunc(r.page.Left, func(left []Cover) bool { return len(left) > 0 }) {
 		r.page.Left = nil
 	}
 	if q.Back && r.start == (Position{}) && r.page.End == (Position{}) {
-		r.page.End.Index = 1 // nothing is before what will arrive here
+		r.page.End.Index = 1 // nothing precedes the entries that will arrive here
 	}
 	for _, c := range r.passed {
 		if c.From <= c.To {
@@ -151,22 +153,22 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		}
 	}
 	if r.page.End != (Position{}) {
-		read.pass(r.page, len(r.page.Covers))
+		read.advance(r.page, len(r.page.Covers))
 		r.page.Cursor = read.encode()
 	}
 	return r.page, nil
 }
 
-// stretches finds where to read, after reading the indexes of old segments
-// that were not needed before.
-func (j *Journal) stretches(run string, start Position, back bool) ([]stretch, error) {
+// segmentRanges returns the ranges to read for a run. It first loads the indexes of old segments
+// that have not been needed before.
+func (j *Journal) segmentRanges(run string, start Position, back bool) ([]segmentRange, error) {
 	shard, hash := shardOf(run), runHash(run)
 	if err := j.indexShard(shard); err != nil {
 		return nil, err
 	}
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	var out []stretch
+	var out []segmentRange
 	for _, g := range j.shards[shard] {
 		s, ok := g.index[hash]
 		if !ok || !back && g.seq < start.Segment || back && start != (Position{}) && g.seq > start.Segment {
@@ -176,7 +178,7 @@ func (j *Journal) stretches(run string, start Position, back bool) ([]stretch, e
 			s.first = max(s.first, start.Offset)
 		}
 		if s.first < s.end {
-			out = append(out, stretch{g.seq, g.path, s.first, s.end})
+			out = append(out, segmentRange{g.seq, g.path, s.first, s.end})
 		}
 	}
 	return out, nil
@@ -212,24 +214,25 @@ func (j *Journal) indexShard(shard int) error {
 	return nil
 }
 
-// reader gathers a page.
+// reader builds a page.
 type reader struct {
 	filter
-	over   func() bool // the request has ended
-	enough time.Time   // when to stop searching; zero: never
-	read   int         // entries
-	ahead  int         // bytes that were looked at after the page was full
-	start  Position
-	seen   map[string]numbers // by origin: what earlier pages had
-	room   int                // bytes
-	passed map[string]Cover   // by origin: what was read since its last entry on the page
-	left   map[string]numbers // by origin: what was left out since the last entry on the page
-	page   Page
+	cancelled func() bool // reports whether the request has ended
+	deadline  time.Time   // when to stop searching; zero: never
+	read      int         // entries scanned
+	ahead     int         // bytes scanned after the page was full
+	start     Position
+	seen      map[string]seqSet // by origin: entries covered by earlier pages
+	bytesLeft int               // remaining capacity of the page
+	passed    map[string]Cover  // by origin: the range scanned since its last entry on the page
+	skipped   map[string]seqSet // by origin: entries filtered out since the last entry on the page
+	page      Page
 }
 
-// take adds an entry to the page if it matches; false when the page is full or the request has ended. at is where to go on behind it.
+// take adds an entry to the page if it matches. It returns false when the page is full or the
+// request has ended. at is the position from which to resume after the entry.
 func (r *reader) take(h head, c Cover, at Position) (bool, error) {
-	if r.read++; r.read%256 == 0 && !r.enough.IsZero() && time.Now().After(r.enough) {
+	if r.read++; r.read%256 == 0 && !r.deadline.IsZero() && time.Now().After(r.deadline) {
 		r.page.More = true
 		return false, nil
 	}
@@ -237,19 +240,19 @@ func (r *reader) take(h head, c Cover, at Position) (bool, error) {
 		c.From, c.To = ^c.From, ^c.To
 	}
 	newest := c.To
-	if before, known := r.passed[c.Origin]; known && before.From <= c.To && c.To <= before.To+1 { // not above To if it is here twice
+	if before, known := r.passed[c.Origin]; known && before.From <= c.To && c.To <= before.To+1 { // at most To if the entry is stored twice
 		c.From, newest = before.From, max(before.To, c.To)
 	}
-	e, matches, err := r.match(h, r.over)
-	if r.over() {
+	e, matches, err := r.match(h, r.cancelled)
+	if r.cancelled() {
 		return false, nil
 	}
-	if !matches || r.Back && r.seen[c.Origin].has(c.To) { // it was on an earlier page, because of its time
+	if !matches || r.Back && r.seen[c.Origin].has(c.To) { // an earlier page included it because of its timestamp
 		r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.From, newest}, at, h.at
-		r.left[c.Origin] = r.left[c.Origin].add(c.To, c.To)
+		r.skipped[c.Origin] = r.skipped[c.Origin].add(c.To, c.To)
 		return true, err
 	}
-	if len(r.page.Entries) == r.Limit || r.room <= 0 {
+	if len(r.page.Entries) == r.Limit || r.bytesLeft <= 0 {
 		r.page.More = true
 		return false, nil
 	}
@@ -257,13 +260,13 @@ func (r *reader) take(h head, c Cover, at Position) (bool, error) {
 	r.page.Entries = append(r.page.Entries, e)
 	r.page.Positions = append(r.page.Positions, at)
 	r.page.Covers = append(r.page.Covers, c)
-	r.page.Left = append(r.page.Left, coversOf(r.left))
-	clear(r.left)
-	r.room -= len(h.json)
+	r.page.Left = append(r.page.Left, coversOf(r.skipped))
+	clear(r.skipped)
+	r.bytesLeft -= len(h.json)
 	return true, nil
 }
 
-func coversOf(left map[string]numbers) (out []Cover) {
+func coversOf(left map[string]seqSet) (out []Cover) {
 	for origin, spans := range left {
 		for _, s := range spans {
 			out = append(out, Cover{origin, s[0], s[1]})
@@ -272,7 +275,8 @@ func coversOf(left map[string]numbers) (out []Cover) {
 	return out
 }
 
-// identityOf gives the identity of an entry. An entry that was never numbered is identified by the position behind it.
+// identityOf returns the identity of an entry. An entry that was never numbered is identified by
+// the position after it.
 func identityOf(h head, journal string, at Position) Cover {
 	if h.origin != "" {
 		return Cover{h.origin, h.seq, h.seq}
@@ -281,7 +285,7 @@ func identityOf(h head, journal string, at Position) Cover {
 	return Cover{fmt.Sprintf("@%s.%d", journal, at.Segment), seq, seq}
 }
 
-func (j *Journal) readStretch(r *reader, part stretch) error {
+func (j *Journal) scanRange(r *reader, part segmentRange) error {
 	b, err := readRange(part)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // dropped meanwhile
@@ -291,7 +295,7 @@ func (j *Journal) readStretch(r *reader, part stretch) error {
 	}
 	hash := runHash(r.RunID)
 	bad := 0
-	var records []record // to read them backwards
+	var records []record // collected to be read in reverse
 	_, damaged := scan(b, part.from, func(rec record) bool {
 		if rec.run != hash {
 			return true
@@ -306,7 +310,7 @@ func (j *Journal) readStretch(r *reader, part stretch) error {
 		if !r.page.More && r.takeRecord(rec, part.seq, &bad) {
 			continue
 		}
-		if r.over() || !r.lookOn(rec, part.seq) {
+		if r.cancelled() || !r.collectLate(rec, part.seq) {
 			break
 		}
 	}
@@ -316,7 +320,8 @@ func (j *Journal) readStretch(r *reader, part stretch) error {
 	return nil
 }
 
-// takeRecord takes the entries of a record that are behind the start; false when there is no need to go on.
+// takeRecord takes the entries of a record that lie beyond the start position. It returns false
+// when there is no need to continue.
 func (r *reader) takeRecord(rec record, segment uint64, bad *int) bool {
 	isStart := r.start != (Position{}) && segment == r.start.Segment && rec.off == r.start.Offset
 	if r.Back && !isStart && r.start != (Position{}) && segment == r.start.Segment && rec.off > r.start.Offset {
@@ -335,19 +340,19 @@ func (r *reader) takeRecord(rec record, segment uint64, bad *int) bool {
 		if r.Back {
 			n = to - 1 - (i - from)
 		}
-		behind := Position{segment, rec.off, n + 1}
-		goOn, err := r.take(heads[n], identityOf(heads[n], r.page.Journal, behind), behind)
+		after := Position{segment, rec.off, n + 1}
+		more, err := r.take(heads[n], identityOf(heads[n], r.page.Journal, after), after)
 		if err != nil {
 			*bad++
 		}
-		if !goOn {
+		if !more {
 			return false
 		}
 	}
 	return true
 }
 
-func readRange(part stretch) ([]byte, error) {
+func readRange(part segmentRange) ([]byte, error) {
 	f, err := os.Open(part.path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open log segment: %w", err)

@@ -39,7 +39,8 @@ func TestQueryEndsWithItsRequest(t *testing.T) {
 	}
 }
 
-// TestSearchReadsOn: what a search leaves out does not fill its page, and the next one begins behind it.
+// TestSearchReadsOn: what a search leaves out does not fill its page, and the next one begins
+// behind it.
 func TestSearchReadsOn(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
@@ -67,7 +68,7 @@ func TestSearchReadsOn(t *testing.T) {
 		must(t, err)
 		read, err := merged.Cursor.decode()
 		must(t, err)
-		parts, err := j.stretches("r", read.Positions[j.id], false)
+		parts, err := j.segmentRanges("r", read.Positions[j.id], false)
 		must(t, err)
 		if len(parts) != 1 || parts[0].to-parts[0].from > 1000 { // the last record
 			t.Errorf("%+v: the next search begins at %v", c.query, parts)
@@ -98,7 +99,8 @@ func TestTheLastEntries(t *testing.T) {
 	}
 }
 
-// TestSearchSeesWhatPeopleSee: codes that colour a text do not stand between its words, and can be searched for, too.
+// TestSearchSeesWhatPeopleSee: codes that colour a text do not stand between its words, and can be
+// searched for, too.
 func TestSearchSeesWhatPeopleSee(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})

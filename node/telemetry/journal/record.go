@@ -15,8 +15,9 @@ import (
 //
 //	"CJR1" | payload length (4) | CRC-32C (4) | xxhash of the run id (8) | payload
 //
-// Numbers are little endian; the CRC covers the length, the hash and the payload, which is {"run": ID, "entries": [...]} in JSON. The magic is
-// where a reader finds its way again after a damaged record.
+// Numbers are little endian; the CRC covers the length, the hash and the payload, which is {"run":
+// ID, "entries": [...]} in JSON. The magic is where a reader finds its way again after a damaged
+// record.
 const (
 	headerLen  = 20
 	maxPayload = 4 * maxEntry
@@ -46,7 +47,7 @@ func checksum(rec []byte) uint32 {
 	return crc32.Update(sum, castagnoli, rec[12:])
 }
 
-// record is one that was found whole.
+// record is an intact record of a segment.
 type record struct {
 	off     int64 // in the segment
 	size    int64
@@ -54,7 +55,7 @@ type record struct {
 	payload []byte
 }
 
-// recordAt checks the record at the start of b.
+// recordAt parses and verifies the record at the start of b.
 func recordAt(b []byte) (record, bool) {
 	if len(b) < headerLen || !bytes.Equal(b[:4], magic) {
 		return record{}, false
@@ -70,10 +71,10 @@ func recordAt(b []byte) (record, bool) {
 	return record{size: int64(len(b)), run: binary.LittleEndian.Uint64(b[12:]), payload: b[headerLen:]}, true
 }
 
-// scan calls found for each whole record of b, which begins at offset base of
-// its segment, until found says no. It returns where the last whole record
-// ended, and how many damaged places it jumped over; what follows the last
-// whole record is a torn tail and not counted.
+// scan calls found for each intact record of b, which begins at offset base of its segment, until
+// found returns false. It returns the end offset of the last intact record, and the number of
+// corrupt regions that it skipped. Anything after the last intact record is a torn tail and is not
+// counted.
 func scan(b []byte, base int64, found func(record) bool) (end int64, damaged int) {
 	pos := 0
 	bad := false
@@ -101,17 +102,19 @@ func scan(b []byte, base int64, found func(record) bool) (end int64, damaged int
 	return end, damaged
 }
 
-// head is what a search has to know of an entry that it leaves out. It is much quicker to read than the entry.
+// head holds the fields that a search needs in order to skip an entry. It is much faster to parse
+// than the whole entry.
 type head struct {
-	json   string // the whole entry
-	origin string
-	seq    uint64
-	level  int64
-	at     int64  // ms
-	said   string // the execution that has said it
+	json      string // the whole entry
+	origin    string
+	seq       uint64
+	level     int64
+	at        int64  // ms
+	execution string // the execution that logged it
 }
 
-// headsOf gives the entries of a record, none if it is of another run whose hash is the same.
+// headsOf returns the heads of a record's entries, or none if the record belongs to another run
+// with the same hash.
 func headsOf(r record, run string) (heads []head) {
 	b := gjson.ParseBytes(r.payload)
 	if b.Get("run").String() != run {
@@ -130,7 +133,7 @@ func headsOf(r record, run string) (heads []head) {
 			case "timestamp":
 				h.at = value.Int()
 			case "executionId":
-				h.said = value.Str
+				h.execution = value.Str
 			}
 			return true
 		})

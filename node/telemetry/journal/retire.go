@@ -10,16 +10,17 @@ import (
 	"time"
 )
 
-// Retire drops the segments that are no longer written, were last written before a time, and hold only entries of runs that are gone. A segment with one
-// other run stays whole. Retire reads each segment up to the first such run, so call it about once an hour.
+// Retire drops the segments that are closed, were last written before the given time, and hold only
+// entries of runs for which gone returns true. A segment with any other run is kept whole. Retire
+// reads each segment up to the first such run, so it should be called about once an hour.
 func (j *Journal) Retire(before time.Time, gone func(run string) bool) (dropped int, err error) {
 	for s := range shards {
-		for _, g := range j.ended(s) {
-			over, err := isOver(g.path, before, gone)
+		for _, g := range j.closedSegments(s) {
+			obsolete, err := isObsolete(g.path, before, gone)
 			if err != nil {
 				return dropped, err
 			}
-			if !over {
+			if !obsolete {
 				continue
 			}
 			if err := j.drop(s, g); err != nil {
@@ -31,9 +32,9 @@ func (j *Journal) Retire(before time.Time, gone func(run string) bool) (dropped 
 	return dropped, nil
 }
 
-// ended lists the segments of a shard that are no longer written. The newest of all stays: its number must not be given
-// again after a restart.
-func (j *Journal) ended(shard int) (out []*segment) {
+// closedSegments returns the segments of a shard that are no longer written. It excludes the newest
+// segment of the journal, whose number must not be reused after a restart.
+func (j *Journal) closedSegments(shard int) (out []*segment) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	newest := uint64(0)
@@ -50,8 +51,9 @@ func (j *Journal) ended(shard int) (out []*segment) {
 	return out
 }
 
-// isOver tells whether nothing in a segment is wanted. Damaged records do not count, as they cannot be read.
-func isOver(path string, before time.Time, gone func(run string) bool) (bool, error) {
+// isObsolete reports whether nothing in a segment is needed anymore. Corrupt records are ignored,
+// because they cannot be read.
+func isObsolete(path string, before time.Time, gone func(run string) bool) (bool, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil // dropped meanwhile
@@ -69,19 +71,19 @@ func isOver(path string, before time.Time, gone func(run string) bool) (bool, er
 	if err != nil {
 		return false, fmt.Errorf("cannot read log segment: %w", err)
 	}
-	over, asked := true, map[uint64]bool{}
+	obsolete, checked := true, map[uint64]bool{}
 	scan(b, 0, func(r record) bool {
 		var head struct {
 			Run string `json:"run"`
 		}
-		if asked[r.run] || json.Unmarshal(r.payload, &head) != nil {
+		if checked[r.run] || json.Unmarshal(r.payload, &head) != nil {
 			return true
 		}
-		asked[r.run] = true
-		over = gone(head.Run)
-		return over
+		checked[r.run] = true
+		obsolete = gone(head.Run)
+		return obsolete
 	})
-	return over, nil
+	return obsolete, nil
 }
 
 func (j *Journal) drop(shard int, g *segment) error {
@@ -89,7 +91,7 @@ func (j *Journal) drop(shard int, g *segment) error {
 	defer j.filesMu.Unlock()
 	i := slices.Index(j.shards[shard], g)
 	if i < 0 {
-		return nil // the cap was faster
+		return nil // already dropped because of the size limit
 	}
 	if err := os.Remove(g.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot drop a log segment: %w", err)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestRetireDropsWhatNobodyWants: only whole segments of runs that are gone, that are old enough and not written any more;
-// cursors stay true over it and over a restart.
+// TestRetireDropsWhatNobodyWants: only whole segments of runs that are gone, that are old enough
+// and not written any more; cursors stay true over it and over a restart.
 func TestRetireDropsWhatNobodyWants(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -59,7 +59,8 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 	}
 }
 
-// TestRetireKeepsTheNewestNumber: otherwise a segment of the next process would get it, and cursors would lie.
+// TestRetireKeepsTheNewestNumber: otherwise a segment of the next process would get it, and cursors
+// would lie.
 func TestRetireKeepsTheNewestNumber(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -80,7 +81,8 @@ func TestRetireKeepsTheNewestNumber(t *testing.T) {
 	}
 }
 
-// TestRetirePassesOverDamage: a damaged record holds nothing that could be read; a file that cannot be read stays.
+// TestRetirePassesOverDamage: a damaged record holds nothing that could be read; a file that cannot
+// be read stays.
 func TestRetirePassesOverDamage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

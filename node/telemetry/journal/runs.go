@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// Runs lists the runs of which something is kept here. It reads everything once.
+// Runs returns the runs that have entries in this journal. It reads all segments once.
 func (j *Journal) Runs() (runs []string, err error) {
 	for s := range shards {
 		var paths []string

@@ -2,14 +2,16 @@ package journal
 
 import "slices"
 
-// maxSpans bounds the spans of one origin in a cursor. If there are more, the lowest gap counts as shown. Its entries, which are in a journal that was
-// away all the time, are not shown to this reader.
+// maxSpans limits the spans of one origin in a cursor. If there are more, the lowest gap is treated
+// as seen. Its entries, which are in a journal that was unavailable the whole time, are not
+// returned to this reader.
 const maxSpans = 64
 
-// numbers are the numbers of one origin that were returned or left out by the filter: disjoint spans [first, last] that do not touch, in order.
-type numbers [][2]uint64
+// seqSet holds the sequence numbers of one origin that were returned or filtered out, as sorted,
+// disjoint, non-adjacent spans [first, last].
+type seqSet [][2]uint64
 
-func (n numbers) has(seq uint64) bool {
+func (n seqSet) has(seq uint64) bool {
 	i, found := slices.BinarySearchFunc(n, seq, func(s [2]uint64, seq uint64) int {
 		switch {
 		case s[1] < seq:
@@ -22,9 +24,9 @@ func (n numbers) has(seq uint64) bool {
 	return found && i < len(n)
 }
 
-// add joins [from, to] with what there is.
-func (n numbers) add(from, to uint64) numbers {
-	out := make(numbers, 0, len(n)+1)
+// add returns the union of n and [from, to].
+func (n seqSet) add(from, to uint64) seqSet {
+	out := make(seqSet, 0, len(n)+1)
 	i := 0
 	for ; i < len(n) && n[i][1]+1 < from; i++ {
 		out = append(out, n[i])
@@ -40,8 +42,8 @@ func (n numbers) add(from, to uint64) numbers {
 	return out
 }
 
-// valid tells whether the spans are in order, as those of a made-up cursor may not be.
-func (n numbers) valid() bool {
+// valid reports whether the spans are in order, which those of a forged cursor may not be.
+func (n seqSet) valid() bool {
 	for i, s := range n {
 		if s[0] > s[1] || i > 0 && n[i-1][1] >= s[0] {
 			return false

@@ -14,12 +14,11 @@ import (
 
 const shards = 16
 
-// span is where the records of one run are in a segment.
+// span is the byte range of one run's records in a segment.
 type span struct{ first, end int64 }
 
-// segment is one append-only file. Numbers grow over all shards and are never
-// used again; each process writes to segments of its own, so a position stays
-// true over restarts.
+// segment is one append-only file. Segment numbers increase across all shards and are never reused.
+// Each process writes to its own segments, so a position stays valid across restarts.
 type segment struct {
 	seq   uint64
 	path  string
@@ -35,7 +34,7 @@ func (j *Journal) shardDir(shard int) string {
 	return filepath.Join(j.dir, fmt.Sprintf("%02x", shard))
 }
 
-// load lists the segments and cuts the torn tail that a killed process left.
+// load lists the segments, and truncates any torn tail left by a killed process.
 func (j *Journal) load() error {
 	for s := range shards {
 		dir := j.shardDir(s)
@@ -61,7 +60,7 @@ func (j *Journal) load() error {
 		segs := j.shards[s]
 		slices.SortFunc(segs, func(a, b *segment) int { return cmp.Compare(a.seq, b.seq) })
 		if len(segs) > 0 {
-			if err := j.cutTail(segs[len(segs)-1]); err != nil {
+			if err := j.truncateTornTail(segs[len(segs)-1]); err != nil {
 				return err
 			}
 		}
@@ -72,7 +71,7 @@ func (j *Journal) load() error {
 	return nil
 }
 
-func (j *Journal) cutTail(g *segment) error {
+func (j *Journal) truncateTornTail(g *segment) error {
 	index, blobs, end, damaged, err := readIndex(g.path)
 	if err != nil {
 		return err
@@ -97,7 +96,7 @@ func (j *Journal) countDamage(path string, damaged int) {
 	j.log.Warn("a log segment is damaged, what can be read of it is kept", "file", path, "places", damaged)
 }
 
-// readIndex reads a whole segment.
+// readIndex builds the index of a segment by reading all of it.
 func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, damaged int, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -105,14 +104,14 @@ func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, d
 	}
 	index = map[uint64]span{}
 	end, damaged = scan(b, 0, func(r record) bool {
-		note(index, r.run, r.off, r.size)
+		indexRecord(index, r.run, r.off, r.size)
 		blobs.add(blobsOfRecord(r.payload))
 		return true
 	})
 	return index, blobs, end, damaged, nil
 }
 
-func note(index map[uint64]span, run uint64, off, size int64) {
+func indexRecord(index map[uint64]span, run uint64, off, size int64) {
 	s, ok := index[run]
 	if !ok {
 		s.first = off
@@ -121,7 +120,7 @@ func note(index map[uint64]span, run uint64, off, size int64) {
 	index[run] = s
 }
 
-// active returns the segment that a shard is written to. Writer only.
+// active returns the segment to which a shard is being written. Only the writer may call it.
 func (j *Journal) active(shard int) (*segment, error) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
@@ -147,8 +146,8 @@ func (j *Journal) active(shard int) (*segment, error) {
 	return g, nil
 }
 
-// closeSegment makes it durable; until then its end survives a killed process
-// but not a power cut.
+// closeSegment syncs and closes a segment. Until then, its tail survives a killed process but not a
+// power failure.
 func closeSegment(g *segment) error {
 	f := g.file
 	g.file = nil
@@ -161,7 +160,7 @@ func closeSegment(g *segment) error {
 	return nil
 }
 
-// dropOldest keeps the journal below its cap. Writer only.
+// dropOldest drops segments to keep the journal within its size limit. Only the writer may call it.
 func (j *Journal) dropOldest() error {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()

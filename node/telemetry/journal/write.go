@@ -6,16 +6,16 @@ import (
 	"fmt"
 )
 
-// Keep writes lines, and returns when they are written. After an error, some of them may be in the journal. The same lines can be kept again without
-// harm, because their entries have an identity.
-func (j *Journal) Keep(ctx context.Context, lines ...Line) error {
+// Append writes lines, and returns once they are written. After an error, some of them may be in
+// the journal. Appending the same lines again is harmless, because each entry has an identity.
+func (j *Journal) Append(ctx context.Context, lines ...Line) error {
 	select {
 	case j.writing <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	written := make(chan error, 1)
-	go func() { // the disk may hang for longer than ctx lasts
+	go func() { // a disk write may hang past the end of ctx
 		defer func() { <-j.writing }()
 		written <- j.writeUnlessStopped(lines)
 	}()
@@ -39,7 +39,8 @@ func (j *Journal) writeUnlessStopped(lines []Line) error {
 	return err
 }
 
-// writeLines groups by run, which keeps the order within each, and writes a record or more per run. A run that fails leaves the others alone.
+// writeLines groups lines by run, preserving the order within each, and writes one or more records
+// per run. A failure for one run does not affect the others.
 func (j *Journal) writeLines(lines []Line) error {
 	byRun := map[string][]Line{}
 	var runs []string
@@ -84,18 +85,19 @@ func (j *Journal) writeRecord(run string, lines []Line) error {
 	blobs := blobsOfRecord(rec[headerLen:])
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	note(g.index, runHash(run), g.size, int64(len(rec)))
+	indexRecord(g.index, runHash(run), g.size, int64(len(rec)))
 	g.blobs.add(blobs)
 	g.size += int64(len(rec))
 	j.total += int64(len(rec))
 	return nil
 }
 
-// abandon ends a segment after a failed write: its torn end stays, and the next record begins another one.
+// abandon closes a segment after a failed write. Its torn tail remains, and the next record starts
+// a new segment.
 func (j *Journal) abandon(g *segment, torn int64) error {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	if g.size == 0 { // nothing in it: do not leave one file per attempt
+	if g.size == 0 { // reuse an empty segment, to avoid leaving one file per attempt
 		cut := g.file.Truncate(0)
 		_, seek := g.file.Seek(0, 0)
 		return errors.Join(cut, seek)

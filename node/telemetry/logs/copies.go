@@ -15,38 +15,40 @@ import (
 )
 
 const (
-	// copies is how many journals hold an entry, if there are as many nodes.
-	copies = 3
-	// maxCandidates bounds the nodes that are tried for a run: those that usually hold its entries, and their substitutes.
+	// replicationFactor is how many journals hold an entry, if there are that many nodes.
+	replicationFactor = 3
+	// maxCandidates limits the nodes that are tried for a run: those that normally hold its
+	// entries, and their fallbacks.
 	maxCandidates = 6
 	// hedgeAfter is how long a node may take before the next one is asked too.
 	hedgeAfter = time.Second
-	// maxRound ends a round in which no node answers.
-	maxRound = 5 * time.Second
-	// slowFor is how long a node is avoided after it did not answer in time.
-	slowFor = 5 * time.Second
+	// roundTimeout ends a round in which no node responds.
+	roundTimeout = 5 * time.Second
+	// slowNodeBackoff is how long a node is avoided after it failed to respond in time.
+	slowNodeBackoff = 5 * time.Second
 )
 
-// Batch is a request to write entries into a journal. Its id reveals a repeat.
+// Batch is a request to write entries to a journal. Its ID deduplicates retries.
 type Batch struct {
 	ID      string            `json:"id"`
 	Entries []json.RawMessage `json:"entries"`
 }
 
-// lines are a batch that this node writes and sends.
-type lines struct {
+// lineBatch is a batch that this node writes and sends.
+type lineBatch struct {
 	id   string
 	list []journal.Line
 }
 
-// request is the JSON of a Batch.
-func (b lines) request() []byte {
+// request returns b as a JSON-encoded Batch.
+func (b lineBatch) request() []byte {
 	id, _ := json.Marshal(b.id) // never fails
 	return append(journal.AppendList(fmt.Appendf(nil, `{"id":%s,"entries":`, id), b.list), '}')
 }
 
-// candidates are the nodes for the entries of a run, the best first: this one, because its copy costs no network and survives a
-// cut, then the others in the order of the run's rank. Nodes that were slow a moment ago come last.
+// candidates returns the nodes that may store a run's entries, in order of preference: this node,
+// because its copy needs no network and survives a partition, then the others in rank order for the
+// run. Nodes that were recently slow come last.
 func (l *Journals) candidates(run string) []string {
 	var quick, slow []string
 	for _, id := range append([]string{l.Node}, blob.Rank(run, l.Others())...) {
@@ -63,7 +65,7 @@ func (l *Journals) candidates(run string) []string {
 func (l *Journals) isSlow(id string) bool {
 	l.slowMu.Lock()
 	defer l.slowMu.Unlock()
-	return time.Since(l.slow[id]) < slowFor
+	return time.Since(l.slow[id]) < slowNodeBackoff
 }
 
 func (l *Journals) setSlow(id string, slow bool) {
@@ -78,9 +80,9 @@ func (l *Journals) setSlow(id string, slow bool) {
 	}
 }
 
-// spread sends a batch to the journals that hold its runs, until each entry is in at least one. It returns false if ctx ended
-// first.
-func (l *Journals) spread(ctx context.Context, id string, batch []journal.Line) bool {
+// replicate sends a batch to the journals that hold its runs, until each entry is in at least one.
+// It returns false if ctx is done first.
+func (l *Journals) replicate(ctx context.Context, id string, batch []journal.Line) bool {
 	groups := map[string][]journal.Line{} // by candidates
 	var order []string
 	for _, line := range batch {
@@ -93,7 +95,7 @@ func (l *Journals) spread(ctx context.Context, id string, batch []journal.Line) 
 	var wg sync.WaitGroup
 	kept := make([]bool, len(order))
 	for i, key := range order {
-		wg.Go(func() { kept[i] = l.spreadGroup(ctx, lines{fmt.Sprintf("%s.%d", id, i), groups[key]}) })
+		wg.Go(func() { kept[i] = l.replicateGroup(ctx, lineBatch{fmt.Sprintf("%s.%d", id, i), groups[key]}) })
 	}
 	wg.Wait()
 	for _, ok := range kept {
@@ -104,30 +106,30 @@ func (l *Journals) spread(ctx context.Context, id string, batch []journal.Line) 
 	return true
 }
 
-func (l *Journals) spreadGroup(ctx context.Context, b lines) bool {
+func (l *Journals) replicateGroup(ctx context.Context, b lineBatch) bool {
 	for try := 1; ; try++ {
-		good, err := l.spreadRound(ctx, l.candidates(b.list[0].Run), b)
+		good, err := l.replicateRound(ctx, l.candidates(b.list[0].Run), b)
 		if good > 0 {
 			return true
 		}
 		if try == 1 && ctx.Err() == nil {
 			l.Logger.Warn("log lines wait: no node keeps them", "lines", len(b.list), "error", err)
 		}
-		if !clock.Pause(ctx, tryAgain) {
+		if !clock.Pause(ctx, retryDelay) {
 			return false
 		}
 	}
 }
 
-type copyAnswer struct {
+type copyResult struct {
 	node string
 	err  error
 }
 
-// spreadRound asks the first nodes at once, and the next one for each that fails or is slow. It returns how many nodes have
-// the batch now, and the last failure.
-func (l *Journals) spreadRound(ctx context.Context, nodes []string, b lines) (good int, failed error) {
-	ctx, cancel := context.WithTimeout(ctx, maxRound)
+// replicateRound sends b concurrently to the first nodes, and to the next node for each one that
+// fails or is slow. It returns how many nodes now have the batch, and the last error.
+func (l *Journals) replicateRound(ctx context.Context, nodes []string, b lineBatch) (good int, failed error) {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	need := 0
 	for _, id := range nodes {
@@ -135,17 +137,17 @@ func (l *Journals) spreadRound(ctx context.Context, nodes []string, b lines) (go
 			need++
 		}
 	}
-	need = max(1, min(need, copies))
+	need = max(1, min(need, replicationFactor))
 	hedge := time.NewTicker(hedgeAfter)
 	defer hedge.Stop()
-	answers := make(chan copyAnswer, len(nodes))
-	busy := map[string]bool{} // true: took too long
-	asked, waiting := 0, 0    // waiting: busy and not too long
+	answers := make(chan copyResult, len(nodes))
+	busy := map[string]bool{} // true if the node is overdue
+	asked, waiting := 0, 0    // waiting counts busy nodes that are not overdue
 	for good < need {
 		for asked < len(nodes) && good+waiting < need {
 			node := nodes[asked]
 			busy[node], asked, waiting = false, asked+1, waiting+1
-			go func() { answers <- copyAnswer{node, l.copyTo(ctx, node, b)} }()
+			go func() { answers <- copyResult{node, l.copyTo(ctx, node, b)} }()
 		}
 		if waiting == 0 && (good > 0 || len(busy) == 0) {
 			break
@@ -174,7 +176,7 @@ func (l *Journals) spreadRound(ctx context.Context, nodes []string, b lines) (go
 }
 
 // copyTo sends a batch to a node, which writes it into its journal.
-func (l *Journals) copyTo(ctx context.Context, node string, b lines) error {
+func (l *Journals) copyTo(ctx context.Context, node string, b lineBatch) error {
 	if node == l.Node {
 		return l.write(ctx, b)
 	}
@@ -189,7 +191,7 @@ func (l *Journals) copyTo(ctx context.Context, node string, b lines) error {
 
 // Keep writes the batch of another node into this node's journal.
 func (l *Journals) Keep(ctx context.Context, b Batch) error {
-	read := lines{id: b.ID}
+	read := lineBatch{id: b.ID}
 	for i, text := range b.Entries {
 		line, err := journal.ReadLine(text)
 		if err != nil {
@@ -200,24 +202,24 @@ func (l *Journals) Keep(ctx context.Context, b Batch) error {
 	return l.write(ctx, read)
 }
 
-// write writes a batch into this node's journal. A repeat waits until the first request with the same id is over, and writes nothing if that one
-// succeeded.
-func (l *Journals) write(ctx context.Context, b lines) error {
+// write writes a batch to this node's journal. A retry waits until the first request with the same
+// id has finished, and writes nothing if that request succeeded.
+func (l *Journals) write(ctx context.Context, b lineBatch) error {
 	if l.Room != nil {
 		if err := l.Room(false); err != nil {
 			return err
 		}
 	}
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.writeSem <- struct{}{}:
+		defer func() { <-l.writeSem }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	if l.batches.Has(b.id) {
 		return nil
 	}
-	if err := l.Journal.Keep(ctx, b.list...); err != nil {
+	if err := l.Journal.Append(ctx, b.list...); err != nil {
 		return err
 	}
 	l.batches.Add(b.id)

@@ -165,7 +165,8 @@ func numbered(from, to int) (want []string) {
 	return want
 }
 
-// TestLinesOutliveTheirNode: the node of an execution and then one holder die. The lines are read from the last holder, once.
+// TestLinesOutliveTheirNode: the node of an execution and then one holder die. The lines are read
+// from the last holder, once.
 func TestLinesOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
@@ -236,7 +237,8 @@ func (m *logMesh) sorted(id string) []string {
 	return append([]string{"once"}, slices.Delete(got, at, at+1)...)
 }
 
-// TestAFrozenHolderHoldsNothingUp: the next in rank takes over; queries do not wait for it again and again.
+// TestAFrozenHolderHoldsNothingUp: the next in rank takes over; queries do not wait for it again
+// and again.
 func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -262,7 +264,7 @@ func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
 		if diff := cmp.Diff(numbered(0, 20), m.read("n0")); diff != "" {
 			t.Error(diff)
 		}
-		if took := time.Since(began); took > fullAnswer {
+		if took := time.Since(began); took > queryTimeout {
 			t.Errorf("reading took %s", took)
 		}
 		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Silent != 1 {
@@ -283,7 +285,7 @@ func TestAFullDiskCostsNoLine(t *testing.T) {
 			holders++
 		}
 	}
-	if holders != copies {
+	if holders != replicationFactor {
 		t.Errorf("%d others hold the lines", holders)
 	}
 	if diff := cmp.Diff(numbered(0, 30), m.read("n0")); diff != "" {
@@ -334,8 +336,8 @@ func TestBitRotIsCoveredByACopy(t *testing.T) {
 	}
 }
 
-// TestWorkersLinesAreCopied: they are in all journals when the worker hears that they were taken, and sent again by another
-// node they are the same.
+// TestWorkersLinesAreCopied: they are in all journals when the worker hears that they were taken,
+// and sent again by another node they are the same.
 func TestWorkersLinesAreCopied(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)

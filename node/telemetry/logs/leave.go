@@ -9,14 +9,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// identity of an entry: its copies have the same one.
+// identity identifies an entry. All copies of the entry share it.
 type identity struct {
 	origin string
 	seq    uint64
 }
 
-// HandOver copies the entries of this node's journal to the nodes that will hold them once this node has left. A repeat copies
-// only what is still missing.
+// HandOver copies the entries of this node's journal to the nodes that will hold them once this
+// node has left. A retry copies only what is still missing.
 func (l *Journals) HandOver(ctx context.Context, leaving func(node string) bool) error {
 	runs, err := l.Journal.Runs()
 	if err != nil {
@@ -24,8 +24,8 @@ func (l *Journals) HandOver(ctx context.Context, leaving func(node string) bool)
 	}
 	for _, run := range runs {
 		nodes := slices.DeleteFunc(blob.Rank(run, l.Others()), leaving)
-		for _, node := range nodes[:min(len(nodes), copies-1)] {
-			if err := l.handRun(ctx, run, node); err != nil {
+		for _, node := range nodes[:min(len(nodes), replicationFactor-1)] {
+			if err := l.handOverRun(ctx, run, node); err != nil {
 				return fmt.Errorf("node %s: %w", node, err)
 			}
 		}
@@ -33,9 +33,9 @@ func (l *Journals) HandOver(ctx context.Context, leaving func(node string) bool)
 	return nil
 }
 
-func (l *Journals) handRun(ctx context.Context, run, node string) error {
+func (l *Journals) handOverRun(ctx context.Context, run, node string) error {
 	has := map[identity]bool{}
-	err := pages(run, func(q journal.Query) (journal.Page, error) { return l.remote(ctx, node, q) }, func(page journal.Page) error {
+	err := forEachPage(run, func(q journal.Query) (journal.Page, error) { return l.queryRemote(ctx, node, q) }, func(page journal.Page) error {
 		for _, e := range page.Entries {
 			has[identity{e.Origin, e.Seq}] = true
 		}
@@ -44,8 +44,8 @@ func (l *Journals) handRun(ctx context.Context, run, node string) error {
 	if err != nil {
 		return err
 	}
-	return pages(run, func(q journal.Query) (journal.Page, error) { return l.Local(ctx, q) }, func(page journal.Page) error {
-		b := lines{id: fmt.Sprintf("left.%s.%s.%s", l.Node, run, page.Cursor)}
+	return forEachPage(run, func(q journal.Query) (journal.Page, error) { return l.Local(ctx, q) }, func(page journal.Page) error {
+		b := lineBatch{id: fmt.Sprintf("left.%s.%s.%s", l.Node, run, page.Cursor)}
 		for _, e := range page.Entries {
 			if has[identity{e.Origin, e.Seq}] {
 				continue
@@ -64,8 +64,8 @@ func (l *Journals) handRun(ctx context.Context, run, node string) error {
 	})
 }
 
-// pages reads all entries that a journal has of a run.
-func pages(run string, read func(journal.Query) (journal.Page, error), take func(journal.Page) error) error {
+// forEachPage reads all of a journal's entries for a run, and calls take for each non-empty page.
+func forEachPage(run string, read func(journal.Query) (journal.Page, error), take func(journal.Page) error) error {
 	for q := (journal.Query{RunID: run}); ; {
 		page, err := read(q)
 		if err == nil && len(page.Entries) > 0 {

@@ -22,74 +22,75 @@ import (
 type Config struct {
 	Node    string // the id of this node
 	Journal *journal.Journal
-	// QueryPath and KeepPath are where other nodes answer Local and Keep.
+	// QueryPath and KeepPath are the paths at which other nodes serve Local and Keep.
 	QueryPath, KeepPath string
-	// Gather is how long an entry waits for others to share a batch with.
+	// Gather is how long an entry waits to be batched with others.
 	Gather time.Duration
 	// Post sends a request to another node.
 	Post func(ctx context.Context, node, path string, body []byte) (io.ReadCloser, error)
-	// Others are the ids of the other live nodes.
+	// Others returns the ids of the other live nodes.
 	Others func() []string
 	// Room returns an error if the disk is too full for another node's entries. It may be nil.
 	Room   func(own bool) error
 	Logger hclog.Logger
 }
 
-// Journals is one kind of entries, lines or metrics, in the journals of all nodes.
+// Journals stores one kind of entry, log lines or metrics, in the journals of all nodes.
 type Journals struct {
 	*Queue
 	Config
 
-	turn    chan struct{} // held while a batch is written; guards batches
-	batches *dedupe.IDs
+	writeSem chan struct{} // held while a batch is written; guards batches
+	batches  *dedupe.IDs
 
-	end   context.CancelFunc // of Run
-	ended chan struct{}
+	cancelRun context.CancelFunc // stops Run
+	runDone   chan struct{}
 
 	slowMu sync.Mutex           // guards slow
-	slow   map[string]time.Time // nodes that did not answer in time, and when
+	slow   map[string]time.Time // nodes that did not respond in time, and when
 }
 
-// New prepares Journals. They answer queries at once, and copy entries after Start.
+// New returns a Journals that serves queries immediately, and replicates entries after Start.
 func New(cfg Config) *Journals {
-	l := &Journals{Config: cfg, turn: make(chan struct{}, 1), batches: dedupe.New()}
-	l.Queue = newQueue(cfg.Gather, l.spread, cfg.Logger)
+	l := &Journals{Config: cfg, writeSem: make(chan struct{}, 1), batches: dedupe.New()}
+	l.Queue = newQueue(cfg.Gather, l.replicate, cfg.Logger)
 	return l
 }
 
-// Start begins to copy.
+// Start starts replicating entries.
 func (l *Journals) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	l.ended, l.end = make(chan struct{}), cancel
-	go func() { defer close(l.ended); l.Run(ctx) }()
+	l.runDone, l.cancelRun = make(chan struct{}), cancel
+	go func() { defer close(l.runDone); l.Run(ctx) }()
 }
 
-// Stop copies the entries in the queue, for two seconds at most, and ends.
+// Stop flushes the queue for at most two seconds, and then stops replicating.
 func (l *Journals) Stop() {
-	if l.end == nil {
+	if l.cancelRun == nil {
 		return // was not started
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), fullAnswer)
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	l.Flush(ctx)
-	l.end()
-	<-l.ended
+	l.cancelRun()
+	<-l.runDone
 }
 
-// appendPatience is how long Append tries.
-const appendPatience = 10 * time.Second
+// appendTimeout is how long Append keeps trying.
+const appendTimeout = 10 * time.Second
 
-var errNotKept = errors.New("no node keeps log lines now: look at the disks of their data directories")
+var errNotStored = errors.New("no node keeps log lines now: look at the disks of their data directories")
 
-// Append keeps the entries of a worker, in as many journals as those of this node's own executions. The batch's id makes a repeat
-// harmless. If the entries are numbered, the repeat may even come through another node.
+// Append stores a worker's entries in as many journals as the entries of this node's own
+// executions. The batch id makes retries idempotent. If the entries are numbered, a retry may even
+// arrive through another node.
 func (l *Journals) Append(batch string, entries []journal.Entry) error {
 	if batch == "" {
 		batch = ulid.Make().String()
 	}
 	var lines []journal.Line
 	for i, e := range entries {
-		if e.Origin == "" { // a repeat gets the same numbers
+		if e.Origin == "" { // a retry gets the same numbers
 			e.Origin, e.Seq = fmt.Sprintf("b%016x", xxhash.Sum64String(batch)), uint64(i+1)
 		}
 		line, err := journal.Encode(e)
@@ -98,38 +99,40 @@ func (l *Journals) Append(batch string, entries []journal.Entry) error {
 		}
 		lines = append(lines, line)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), appendPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), appendTimeout)
 	defer cancel()
-	if !l.spread(ctx, batch, lines) {
-		return errNotKept
+	if !l.replicate(ctx, batch, lines) {
+		return errNotStored
 	}
 	return nil
 }
 
-// localPatience is how long a query waits for the newest entries to be written.
-const localPatience = 300 * time.Millisecond
+// localDrainTimeout is how long a query waits for the newest entries to be written.
+const localDrainTimeout = 300 * time.Millisecond
 
 // Local reads this node's journal, including entries that are still in the queue.
 func (l *Journals) Local(ctx context.Context, q journal.Query) (journal.Page, error) {
-	short, cancel := context.WithTimeout(ctx, localPatience)
+	short, cancel := context.WithTimeout(ctx, localDrainTimeout)
 	defer cancel()
 	l.drain(short)
 	return l.Journal.Query(ctx, q)
 }
 
-// References gives the keys of all blobs that this node's journal refers to.
+// References returns the keys of all blobs that this node's journal references.
 func (l *Journals) References() (keys []string, err error) {
 	return keys, l.Journal.References(func(key string) { keys = append(keys, key) })
 }
 
-// A query waits this long for another node: slowAnswer if the node was slow a moment ago, fullAnswer otherwise.
+// How long a query waits for another node: slowQueryTimeout if the node was recently slow, and
+// queryTimeout otherwise.
 const (
-	fullAnswer = 2 * time.Second
-	slowAnswer = 200 * time.Millisecond
+	queryTimeout     = 2 * time.Second
+	slowQueryTimeout = 200 * time.Millisecond
 )
 
-// Query asks all nodes and merges their answers. It leaves out a node that does not answer: entries that only this node has
-// appear when it is back. If ctx ends, Query returns its error. If q.Patience does, the page says how far the search has come.
+// Query queries all nodes and merges their results. It skips a node that does not respond; entries
+// that only that node has appear once it is back. If ctx is done, Query returns its error. If the
+// timeout q.Patience expires, the page records how far the search got.
 func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, error) {
 	limit := q.Limit
 	if limit <= 0 || limit > journal.MaxPage {
@@ -137,51 +140,52 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 	}
 	var later journal.Cursor // from the first page
 	for began := time.Now(); ; {
-		page, err := l.ask(ctx, q, limit, l.Others())
+		page, err := l.queryNodes(ctx, q, limit, l.Others())
 		if later == "" {
 			later = page.Later
 		}
 		page.Later = later
-		if err != nil || len(page.Entries) > 0 || !page.More || q.Patience > 0 && time.Since(began) > q.Patience {
+		if err != nil || len(page.Entries) > 0 || !page.More || q.Timeout > 0 && time.Since(began) > q.Timeout {
 			return page, err
 		}
-		q.After = page.Cursor // the page held only copies of earlier entries, or the search goes on
+		q.After = page.Cursor // the page held only duplicates of earlier entries, or the search is unfinished
 	}
 }
 
-// definitionPatience is how long a document waits for the definitions of its metrics.
-const definitionPatience = 300 * time.Millisecond
+// definitionsTimeout is how long a document waits for the definitions of its metrics.
+const definitionsTimeout = 300 * time.Millisecond
 
-// Definitions reads how the metrics of a run are drawn. It asks this node and the first two of the run's rank: one of them has
-// each entry, unless it was away when the entry was written. Run documents are read often, so it does not ask every node.
+// Definitions returns the entries that define how a run's metrics are drawn. It queries this node
+// and the two highest-ranked nodes for the run: one of them has each entry, unless it was away when
+// the entry was written. Run documents are read often, so it does not query every node.
 func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry {
-	ctx, cancel := context.WithTimeout(ctx, definitionPatience)
+	ctx, cancel := context.WithTimeout(ctx, definitionsTimeout)
 	defer cancel()
 	nodes := blob.Rank(run, l.Others())
-	page, err := l.ask(ctx, journal.Query{RunID: run, Kind: journal.Definitions}, journal.MaxPage, nodes[:min(len(nodes), copies-1)])
+	page, err := l.queryNodes(ctx, journal.Query{RunID: run, Kind: journal.Definitions}, journal.MaxPage, nodes[:min(len(nodes), replicationFactor-1)])
 	if err != nil {
 		l.Logger.Warn("the definitions of metrics cannot be read", "run", run, "error", err)
 	}
 	return page.Entries
 }
 
-// ask reads this node's journal and those of others, and merges the pages.
-func (l *Journals) ask(ctx context.Context, q journal.Query, limit int, nodes []string) (journal.Page, error) {
+// queryNodes reads the journals of this node and of the given nodes, and merges the pages.
+func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, nodes []string) (journal.Page, error) {
 	var mu sync.Mutex // guards pages
 	var pages []journal.Page
 	asked := len(nodes)
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
-			patience := fullAnswer
+			timeout := queryTimeout
 			if l.isSlow(id) {
-				patience = slowAnswer
+				timeout = slowQueryTimeout
 			}
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			q := q
-			q.Patience = patience / 2 // a search that takes longer goes on with the next question
-			page, err := l.remote(ctx, id, q)
+			q.Timeout = timeout / 2 // a longer search continues in the next request
+			page, err := l.queryRemote(ctx, id, q)
 			if err != nil {
 				l.setSlow(id, ctx.Err() != nil)
 				l.Logger.Debug("a node does not answer for its logs", "node", id, "error", err)
@@ -193,10 +197,10 @@ func (l *Journals) ask(ctx context.Context, q journal.Query, limit int, nodes []
 		})
 	}
 	own := q
-	own.Patience = fullAnswer / 2
+	own.Timeout = queryTimeout / 2
 	mine, err := l.Local(ctx, own)
 	wg.Wait()
-	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.Answers(p) })
+	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
 	silent := asked - len(pages)
 	var pattern *journal.BadPatternError
 	switch {
@@ -212,11 +216,11 @@ func (l *Journals) ask(ctx context.Context, q journal.Query, limit int, nodes []
 	return page, err
 }
 
-// maxAnswer bounds a page that another node sends.
-const maxAnswer = 64 << 20
+// maxResponseBytes limits the size of a page from another node.
+const maxResponseBytes = 64 << 20
 
-// remote asks another node for what Local gives there.
-func (l *Journals) remote(ctx context.Context, node string, q journal.Query) (page journal.Page, err error) {
+// queryRemote runs Local on another node.
+func (l *Journals) queryRemote(ctx context.Context, node string, q journal.Query) (page journal.Page, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return page, err
@@ -226,23 +230,24 @@ func (l *Journals) remote(ctx context.Context, node string, q journal.Query) (pa
 		return page, err
 	}
 	defer rc.Close()
-	data, err := io.ReadAll(io.LimitReader(rc, maxAnswer))
+	data, err := io.ReadAll(io.LimitReader(rc, maxResponseBytes))
 	if err != nil {
 		return page, err
 	}
 	return page, json.Unmarshal(data, &page)
 }
 
-// tailEvery is how often a live tail asks the other nodes.
-const tailEvery = 200 * time.Millisecond
+// tailPollInterval is how often a live tail polls the other nodes.
+const tailPollInterval = 200 * time.Millisecond
 
-// Signal returns a channel that fires when a run may have new entries: at once for this node's, within tailEvery for the others'. The
-// caller calls the function when it has seen enough.
+// Signal returns a channel that fires when a run may have new entries: immediately for this node's
+// entries, and within tailPollInterval for those of other nodes. The returned function
+// unsubscribes.
 func (l *Journals) Signal(run string) (<-chan struct{}, func()) {
 	mine, cancel := l.Journal.Subscribe(run)
 	out, stop := make(chan struct{}, 1), make(chan struct{})
 	go func() {
-		ticker := time.NewTicker(tailEvery)
+		ticker := time.NewTicker(tailPollInterval)
 		defer ticker.Stop()
 		for {
 			select {

@@ -19,20 +19,21 @@ const (
 	GatherMetrics = 200 * time.Millisecond
 )
 
-// Bounds of a queue.
+// Limits of a queue.
 const (
-	maxEntries = 500                    // of one request
-	maxBytes   = 512 << 10              // of one request, about: a node takes 1 MiB
-	maxPending = 4 << 20                // bytes that wait, in all
-	patience   = 10 * time.Second       // for which an execution is held back while no node takes entries
-	tryAgain   = 500 * time.Millisecond // between tries
+	maxEntries          = 500                    // per request
+	maxBytes            = 512 << 10              // per request, approximately; a node accepts 1 MiB
+	maxPending          = 4 << 20                // total queued bytes
+	backpressureTimeout = 10 * time.Second       // how long an execution is blocked while no node accepts entries
+	retryDelay          = 500 * time.Millisecond // between attempts
 )
 
-// Queue sends the entries of executions on, in order and in batches: a node's to the journals that hold them, a worker's to its node.
-// While no node takes entries, it holds the executions back. After ten seconds it drops entries, counts them, and marks their
-// place.
+// Queue forwards the entries of executions in order and in batches: on a node to the journals that
+// hold them, and on a worker to its node. While no node accepts entries, it applies backpressure to
+// the executions. After ten seconds it drops entries, counts them, and marks the gap.
 type Queue struct {
-	// send returns true when the batch was taken, or refused for good, and false if ctx ended first. The id is that of the batch.
+	// send returns true once the batch with the given id is accepted or permanently refused, and
+	// false if ctx is done first.
 	send      func(ctx context.Context, id string, batch []journal.Line) bool
 	gather    time.Duration // how long the first entry of a batch waits for others
 	logger    hclog.Logger
@@ -40,15 +41,15 @@ type Queue struct {
 
 	mu      sync.Mutex // guards the rest
 	pending []journal.Line
-	sent    int // entries that were taken
-	dropped int // entries that were left out
+	sent    int // number of entries delivered
+	dropped int // number of entries dropped
 	bytes   int
 	gaps    map[string]*gap // by execution
-	more    chan struct{}   // something is pending
+	more    chan struct{}   // signaled when entries are pending
 	room    chan struct{}   // closed when pending has shrunk
 }
 
-// gap counts the dropped entries of an execution, and remembers their place.
+// gap counts the dropped entries of an execution, and records their position.
 type gap struct {
 	entry journal.Entry // the first one
 	count int
@@ -59,9 +60,9 @@ func newQueue(gather time.Duration, send func(context.Context, string, []journal
 		more: make(chan struct{}, 1), room: make(chan struct{})}
 }
 
-// Add takes an entry. It blocks while too much waits, for ten seconds at most.
+// Add enqueues an entry. If the queue is full, it blocks for at most ten seconds.
 func (l *Queue) Add(entry journal.Entry) {
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(backpressureTimeout)
 	defer limit.Stop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,14 +92,14 @@ func (l *Queue) Add(entry journal.Entry) {
 	l.addLocked(entry)
 }
 
-// Dropped returns how many entries were left out since the start.
+// Dropped returns the total number of entries that were dropped.
 func (l *Queue) Dropped() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.dropped
 }
 
-// sizeOf is about how many bytes an entry takes.
+// sizeOf returns the approximate size of an entry in bytes.
 func sizeOf(e journal.Entry) int {
 	size := 200
 	if e.Template != nil {
@@ -125,7 +126,8 @@ func (l *Queue) addLocked(e journal.Entry) {
 	}
 }
 
-// markLocked adds a line that says how many are missing. Dropped points of metrics are only logged: a series has no place for such a line.
+// markLocked adds a line that reports how many lines were dropped. Dropped metric points are only
+// logged, because a series cannot hold such a line.
 func (l *Queue) markLocked(g *gap) {
 	if g.entry.Metric != nil {
 		l.logger.Warn("points of metrics were dropped: no node took them for too long", "execution", g.entry.ExecutionID, "count", g.count)
@@ -134,7 +136,7 @@ func (l *Queue) markLocked(g *gap) {
 	l.addLocked(g.mark())
 }
 
-// mark is the line that stands where others are missing.
+// mark returns the placeholder line for the dropped entries.
 func (g *gap) mark() journal.Entry {
 	e := g.entry
 	text := "{count} log lines were dropped here: no node took them for too long"
@@ -143,7 +145,7 @@ func (g *gap) mark() journal.Entry {
 	return e
 }
 
-// Run sends entries on until ctx ends.
+// Run forwards entries until ctx is done.
 func (l *Queue) Run(ctx context.Context) {
 	for {
 		select {
@@ -158,7 +160,7 @@ func (l *Queue) Run(ctx context.Context) {
 	}
 }
 
-// Flush waits until all entries are taken, or ctx ends.
+// Flush waits until all entries are delivered or ctx is done.
 func (l *Queue) Flush(ctx context.Context) {
 	l.mu.Lock()
 	l.markGapsLocked()
@@ -168,7 +170,8 @@ func (l *Queue) Flush(ctx context.Context) {
 	}
 }
 
-// drain waits until the entries that are in the queue now are taken. It returns false if ctx ended first.
+// drain waits until the currently queued entries are delivered. It returns false if ctx is done
+// first.
 func (l *Queue) drain(ctx context.Context) bool {
 	l.mu.Lock()
 	last := l.sent + len(l.pending)
@@ -199,7 +202,7 @@ func (l *Queue) deliver(ctx context.Context) {
 		if !l.send(ctx, ulid.Make().String(), batch) {
 			return
 		}
-		l.taken(len(batch))
+		l.markDelivered(len(batch))
 	}
 }
 
@@ -218,7 +221,7 @@ func (l *Queue) batch() []journal.Line {
 	return l.pending[:n:n]
 }
 
-func (l *Queue) taken(n int) {
+func (l *Queue) markDelivered(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, line := range l.pending[:n] {

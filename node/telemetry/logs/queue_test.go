@@ -88,7 +88,8 @@ func textLine(text string) journal.Entry {
 	return journal.Entry{RunID: "R1", ExecutionID: "R1:1:1", WorkspaceID: "W1", Template: &text}
 }
 
-// TestRemoteLogs: lines arrive in order and once, though the node is away for a while and answers get lost.
+// TestRemoteLogs: lines arrive in order and once, though the node is away for a while and answers
+// get lost.
 func TestRemoteLogs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -118,8 +119,8 @@ func TestRemoteLogs(t *testing.T) {
 	})
 }
 
-// TestRemoteLogsHoldBack: while no node takes lines, the execution is held back for ten seconds at most, and the queue stays
-// bounded. Dropped lines are counted where they are missing.
+// TestRemoteLogsHoldBack: while no node takes lines, the execution is held back for ten seconds at
+// most, and the queue stays bounded. Dropped lines are counted where they are missing.
 func TestRemoteLogsHoldBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -127,7 +128,7 @@ func TestRemoteLogsHoldBack(t *testing.T) {
 		n.set(func() { n.away = true })
 		big := strings.Repeat("x", 100<<10)
 		began, lines := time.Now(), 0
-		for time.Since(began) < patience/2 { // the first one that waits ends this
+		for time.Since(began) < backpressureTimeout/2 { // the first one that waits ends this
 			l.Add(textLine(big))
 			lines++
 		}
@@ -135,7 +136,7 @@ func TestRemoteLogsHoldBack(t *testing.T) {
 		if l.bytes > maxPending+len(big) {
 			t.Errorf("%d bytes wait", l.bytes)
 		}
-		if took := time.Since(began); took < patience || took > 3*patience {
+		if took := time.Since(began); took < backpressureTimeout || took > 3*backpressureTimeout {
 			t.Errorf("the execution was held back for %s", took)
 		}
 		n.set(func() { n.away = false })
@@ -153,8 +154,8 @@ func TestRemoteLogsHoldBack(t *testing.T) {
 	})
 }
 
-// TestRemoteLogsGoOn: a batch that the node refuses for good holds nothing up, and a line that is too large for a request is
-// cut.
+// TestRemoteLogsGoOn: a batch that the node refuses for good holds nothing up, and a line that is
+// too large for a request is cut.
 func TestRemoteLogsGoOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// post sends entries to a node's HTTP port; client.PostLogs and client.PostMetrics do.
+// post sends entries to a node's HTTP port. client.PostLogs and client.PostMetrics implement it.
 type post func(ctx context.Context, batch string, entries []json.RawMessage) error
 
 // NewRemoteQueue returns the queue of a worker, which sends its entries to one node. A batch is
@@ -21,7 +21,7 @@ func NewRemoteQueue(gather time.Duration, post post, rejected func(error) bool, 
 	}, logger)
 }
 
-// send repeats a batch until the node has taken it. The node recognises the repeat by the batch's id.
+// send retries a batch until the node accepts it. The node deduplicates retries by the batch id.
 func (post post) send(ctx context.Context, id string, batch []journal.Line, rejected func(error) bool, logger hclog.Logger) bool {
 	entries := make([]json.RawMessage, len(batch))
 	for i, line := range batch {
@@ -38,7 +38,7 @@ func (post post) send(ctx context.Context, id string, batch []journal.Line, reje
 		case try == 1:
 			logger.Debug("log lines wait for the node", "error", err)
 		}
-		if !clock.Pause(ctx, tryAgain) {
+		if !clock.Pause(ctx, retryDelay) {
 			return false
 		}
 	}

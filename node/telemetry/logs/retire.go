@@ -9,16 +9,18 @@ import (
 )
 
 const (
-	// retireEvery is how often a node looks for entries of runs whose history was removed.
-	retireEvery = time.Hour
-	// retireAge is how long ago a segment must have been written last: an entry may arrive before this node knows its run.
+	// retireInterval is how often a node checks for entries of runs whose history was removed.
+	retireInterval = time.Hour
+	// retireAge is the minimum time since a segment was last written, because an entry may reach
+	// this node before its run does.
 	retireAge = time.Hour
 )
 
-// RetireForgotten drops the entries of runs whose history was removed, once an hour until ctx ends. read returns an up-to-date view of the
-// state: a replica that lags behind does not know all runs.
+// RetireForgotten drops the entries of runs whose history was removed, once an hour until ctx is
+// done. read must return an up-to-date view of the state, because a lagging replica lacks some
+// runs.
 func (l *Journals) RetireForgotten(ctx context.Context, read func(context.Context) (*state.View, error)) {
-	for clock.Pause(ctx, retireEvery) {
+	for clock.Pause(ctx, retireInterval) {
 		short, cancel := context.WithTimeout(ctx, time.Minute)
 		view, err := read(short)
 		cancel()
@@ -30,11 +32,12 @@ func (l *Journals) RetireForgotten(ctx context.Context, read func(context.Contex
 	}
 }
 
-// retire drops segments that were written last before a time, and whose run is neither in the tables of a view nor in its archive.
+// retire drops the segments that were last written before the given time, and whose runs are
+// neither in the tables of view nor in its archive.
 func (l *Journals) retire(view *state.View, before time.Time) {
 	dropped, err := l.Journal.Retire(before, func(run string) bool {
 		p := view.Packed(run)
-		return view.Run(run) == nil && (p == nil || p.Lost(run))
+		return view.Run(run) == nil && (p == nil || p.HasRemoved(run))
 	})
 	if err != nil {
 		l.Logger.Warn("log lines of forgotten runs stay for now", "error", err)

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestLogsOfForgottenRunsAreDropped: a segment of a run that is in the tables or archived stays. One of an unknown run goes, and one of a run that
-// retention has removed.
+// TestLogsOfForgottenRunsAreDropped: a segment of a run that is in the tables or archived stays.
+// One of an unknown run goes, and one of a run that retention has removed.
 func TestLogsOfForgottenRunsAreDropped(t *testing.T) {
 	t.Parallel()
 	store := state.New()
@@ -44,7 +44,7 @@ func TestLogsOfForgottenRunsAreDropped(t *testing.T) {
 		j := open()
 		line, err := journal.Encode(journal.Entry{RunID: run, ExecutionID: run + ":1:1"})
 		if err == nil {
-			err = j.Keep(t.Context(), line)
+			err = j.Append(t.Context(), line)
 		}
 		if err != nil {
 			t.Fatal(err)

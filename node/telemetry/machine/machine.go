@@ -1,4 +1,5 @@
-// Package machine measures how busy the machine of a node is, with all that runs on it.
+// Package machine measures the utilization of a node's whole machine, including everything that
+// runs on it.
 package machine
 
 import (
@@ -13,34 +14,35 @@ import (
 )
 
 const (
-	// every is the time between two marks, and kept how many there are at most: those of an hour.
-	every = time.Minute
-	kept  = 60
-	// least is how long after a mark the use since then says something.
-	least = 5 * time.Second
+	// sampleInterval is the time between two samples. At most maxSamples are kept, which cover an
+	// hour.
+	sampleInterval = time.Minute
+	maxSamples     = 60
+	// minSampleGap is the minimum time after a sample for the usage since then to be meaningful.
+	minSampleGap = 5 * time.Second
 )
 
-// Machine remembers the last hour.
+// Machine records the utilization of the last hour.
 type Machine struct {
-	dir  string
-	read func() (mark, error)
-	mu   sync.Mutex // guards the rest
-	past []mark
-	last *apitype.MachineUse // what Use has said when it was seen
-	seen time.Time
+	dir      string
+	read     func() (sample, error)
+	mu       sync.Mutex // guards the rest
+	history  []sample
+	last     *apitype.MachineUse // cached result of Use
+	cachedAt time.Time
 }
 
-// mark is what the kernel has counted until a moment.
-type mark struct {
+// sample is a reading of the kernel's counters.
+type sample struct {
 	at          time.Time
-	busy, all   float64 // seconds of all processors
+	busy, all   float64 // CPU seconds, over all CPUs
 	used, total int64   // memory
 }
 
-// New measures this machine, and the disk of a directory.
-func New(dir string) *Machine { return &Machine{dir: dir, read: look} }
+// New returns a Machine that measures this machine and the disk that contains dir.
+func New(dir string) *Machine { return &Machine{dir: dir, read: readSample} }
 
-func look() (m mark, err error) {
+func readSample() (m sample, err error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return m, err
@@ -55,7 +57,7 @@ func look() (m mark, err error) {
 	}
 	c := stat.CPUTotal
 	idle := c.Idle + c.Iowait
-	m = mark{at: time.Now(), busy: c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal}
+	m = sample{at: time.Now(), busy: c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal}
 	m.all = m.busy + idle
 	if memory.MemTotal != nil && memory.MemAvailable != nil {
 		m.total = int64(*memory.MemTotal) << 10
@@ -64,15 +66,15 @@ func look() (m mark, err error) {
 	return m, nil
 }
 
-// Watch makes the marks until ctx ends.
+// Watch takes samples until ctx is done.
 func (m *Machine) Watch(ctx context.Context) {
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
-		if now, err := m.read(); err == nil { // otherwise this system has no such figures
+		if now, err := m.read(); err == nil { // otherwise this system has no such metrics
 			m.mu.Lock()
-			if m.past = append(m.past, now); len(m.past) > kept {
-				m.past = m.past[1:]
+			if m.history = append(m.history, now); len(m.history) > maxSamples {
+				m.history = m.history[1:]
 			}
 			m.mu.Unlock()
 		}
@@ -84,35 +86,36 @@ func (m *Machine) Watch(ctx context.Context) {
 	}
 }
 
-// Use is the last hour until now; nil if nothing is known. Other nodes ask all the time, so an answer is good for a second.
+// Use returns the utilization over the last hour, or nil if there is no data. Other nodes request
+// it constantly, so the result is cached for a second.
 func (m *Machine) Use() *apitype.MachineUse {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if time.Since(m.seen) >= time.Second {
-		m.last, m.seen = m.use(), time.Now()
+	if time.Since(m.cachedAt) >= time.Second {
+		m.last, m.cachedAt = m.use(), time.Now()
 	}
 	return m.last
 }
 
 func (m *Machine) use() *apitype.MachineUse {
 	now, err := m.read()
-	if err != nil || len(m.past) == 0 {
+	if err != nil || len(m.history) == 0 {
 		return nil
 	}
-	marks := slices.Clone(m.past)
-	if now.at.Sub(marks[len(marks)-1].at) >= least {
-		marks = append(marks, now)
+	samples := slices.Clone(m.history)
+	if now.at.Sub(samples[len(samples)-1].at) >= minSampleGap {
+		samples = append(samples, now)
 	}
 	u := &apitype.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: now.used, MemoryTotal: now.total}
-	for i := 1; i < len(marks); i++ {
-		before, after := marks[i-1], marks[i]
+	for i := 1; i < len(samples); i++ {
+		before, after := samples[i-1], samples[i]
 		u.CPU, u.Memory = append(u.CPU, percent(after.busy-before.busy, after.all-before.all)), append(u.Memory, percent(float64(after.used), float64(after.total)))
 	}
 	var disk unix.Statfs_t
 	if unix.Statfs(m.dir, &disk) == nil {
 		free := int64(disk.Bavail) * disk.Bsize
 		u.DiskUsed = int64(disk.Blocks-disk.Bfree) * disk.Bsize
-		u.DiskTotal = u.DiskUsed + free // without what is kept for root
+		u.DiskTotal = u.DiskUsed + free // excludes the space reserved for root
 	}
 	return u
 }

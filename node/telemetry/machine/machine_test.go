@@ -11,10 +11,10 @@ import (
 func TestTheLastHour(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, began, later := New("/"), time.Now(), 90*every
-		m.read = func() (mark, error) { // one of two processors is half busy, and from then on both are busy
+		m, began, later := New("/"), time.Now(), 90*sampleInterval
+		m.read = func() (sample, error) { // one of two processors is half busy, and from then on both are busy
 			ran := time.Since(began)
-			return mark{at: time.Now(), busy: min(ran, later).Seconds()/2 + 2*max(ran-later, 0).Seconds(), all: 2 * ran.Seconds(), used: 30, total: 120}, nil
+			return sample{at: time.Now(), busy: min(ran, later).Seconds()/2 + 2*max(ran-later, 0).Seconds(), all: 2 * ran.Seconds(), used: 30, total: 120}, nil
 		}
 		if m.Use() != nil {
 			t.Error("something is known before the first look")
@@ -25,7 +25,7 @@ func TestTheLastHour(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(10 * time.Second)
 		u := m.Use()
-		if len(u.CPU) != kept || u.CPU[0] != 25 || u.CPU[kept-1] != 100 || !slices.Equal(slices.Compact(slices.Clone(u.Memory)), []int{25}) {
+		if len(u.CPU) != maxSamples || u.CPU[0] != 25 || u.CPU[maxSamples-1] != 100 || !slices.Equal(slices.Compact(slices.Clone(u.Memory)), []int{25}) {
 			t.Errorf("%+v", u)
 		}
 		if u.MemoryUsed != 30 || u.DiskTotal < u.DiskUsed || u.DiskTotal == 0 {
@@ -38,7 +38,7 @@ func TestTheLastHour(t *testing.T) {
 // TestThisMachine: the kernel tells what New expects.
 func TestThisMachine(t *testing.T) {
 	t.Parallel()
-	now, err := look()
+	now, err := readSample()
 	if err != nil || now.total <= 0 || now.used <= 0 || now.used > now.total || now.busy <= 0 || now.busy >= now.all {
 		t.Errorf("%+v, %v", now, err)
 	}

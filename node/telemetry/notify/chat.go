@@ -6,18 +6,19 @@ import (
 	"strings"
 )
 
-// chat is a kind of chat that takes messages by HTTP.
+// chat is a chat service that accepts messages over HTTP.
 type chat struct {
-	// message makes a message with a title and lines below it. The texts of users cannot format it or mention people.
+	// message builds a message with a title and lines below it. User-supplied text cannot format it
+	// or mention people.
 	message func(title string, lines []string) any
-	// most is how large a message may be, in bytes of JSON.
-	most int
+	// maxBytes is the maximum size of a message as JSON.
+	maxBytes int
 }
 
 var chats = map[string]chat{"slack": {slack, 39_000}, "discord": {discord, 1900}, "teams": {teams, 25_000}}
 
-// hosts are the hosts in the addresses that chats give out. A name that begins with a dot stands for all below it. Teams has the hosts of Power
-// Automate, which differ by cloud.
+// hosts maps the hosts of webhook URLs to their chat services. A name that begins with a dot
+// matches all its subdomains. Teams uses the hosts of Power Automate, which differ by cloud.
 var hosts = map[string]string{
 	"hooks.slack.com": "slack", "hooks.slack-gov.com": "slack",
 	".webhook.office.com": "teams", ".webhook.office365.us": "teams",
@@ -26,14 +27,16 @@ var hosts = map[string]string{
 	".api.appsplatform.us": "teams", ".api.powerplatform.partner.microsoftonline.cn": "teams",
 }
 
-// discordHook is what follows the host in an address of Discord, with or without a version. Discord also takes the messages of Slack there.
+// discordHook matches the path of a Discord webhook URL, with or without an API version. Discord
+// also accepts Slack messages there.
 var (
 	discordHost = regexp.MustCompile(`^((ptb|canary)\.)?discord(app)?\.com$`)
 	discordHook = regexp.MustCompile(`^/api/(v\d+/)?webhooks/[^/]+/[^/]+(/slack)?/?$`)
 )
 
-// shapeOf knows the addresses that the chats give out. All others get the notice itself.
-func shapeOf(u *url.URL) string {
+// detectFormat returns the message format for a chat service's webhook URL, or "json", the
+// notification itself, for any other URL.
+func detectFormat(u *url.URL) string {
 	host := strings.ToLower(u.Hostname())
 	if found := discordHook.FindStringSubmatch(u.Path); found != nil && discordHost.MatchString(host) {
 		if found[2] != "" {
@@ -49,11 +52,12 @@ func shapeOf(u *url.URL) string {
 	return "json"
 }
 
-// slackText escapes what begins commands and links. https://api.slack.com/docs/message-formatting
+// slackText escapes the characters that start commands and links.
+// https://api.slack.com/docs/message-formatting
 var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// mention matches mentions of people in Mattermost, which takes the messages of Slack but cannot be told to ignore mentions.
-// https://developers.mattermost.com/integrate/slash-commands/slack/
+// mention matches mentions of people in Mattermost, which accepts Slack messages but has no option
+// to ignore mentions. https://developers.mattermost.com/integrate/slash-commands/slack/
 var mention = regexp.MustCompile(`(^|[^\pL\pN])@([\pL\pN_])`)
 
 func slack(title string, lines []string) any {
@@ -61,17 +65,19 @@ func slack(title string, lines []string) any {
 	return map[string]any{"text": slackText.Replace(text), "mrkdwn": false}
 }
 
-// discordMark is what may format text. A backslash before it prevents that.
+// discordMark matches characters that may format text. A preceding backslash escapes them.
 var discordMark = regexp.MustCompile(`[^\pL\pN\s]`)
 
-// discord puts the lines into a block of code, in which only the end of the block has a meaning.
+// discord puts the lines in a code block, in which only the closing fence is special.
 func discord(title string, lines []string) any {
 	text := strings.ReplaceAll(strings.Join(lines, "\n"), "``", "`\u200b`")
 	return map[string]any{"content": "**" + discordMark.ReplaceAllString(title, `\$0`) + "**\n```\n" + text + "\n```",
 		"allowed_mentions": map[string]any{"parse": []string{}}}
 }
 
-// teams uses elements whose text is not read as Markdown, one for each line. Phones know them, too, as they are of version 1.2. https://learn.microsoft.com/en-us/adaptive-cards/schema-explorer/text-run
+// teams uses one element per line, of a type whose text is not parsed as Markdown. The elements are
+// from version 1.2, so mobile clients support them too.
+// https://learn.microsoft.com/en-us/adaptive-cards/schema-explorer/text-run
 func teams(title string, lines []string) any {
 	line := func(text, weight, spacing string) any {
 		return map[string]any{"type": "RichTextBlock", "spacing": spacing, "inlines": []any{map[string]any{"type": "TextRun", "text": text, "weight": weight}}}

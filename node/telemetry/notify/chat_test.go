@@ -13,9 +13,9 @@ import (
 // hostile is an error whose text is a command in some chat.
 const hostile = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
 
-func sent(t *testing.T, shape string, n scheduler.NoticeContent) map[string]any {
+func sent(t *testing.T, shape string, n scheduler.NotificationContent) map[string]any {
 	t.Helper()
-	body, err := Address{shape: shape}.body(clean(n))
+	body, err := Address{kind: shape}.body(clean(n))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,10 +26,11 @@ func sent(t *testing.T, shape string, n scheduler.NoticeContent) map[string]any 
 	return message
 }
 
-// TestTextOfUsersStaysText: the text of a run formats nothing, links nowhere and mentions no person.
+// TestTextOfUsersStaysText: the text of a run formats nothing, links nowhere and mentions no
+// person.
 func TestTextOfUsersStaysText(t *testing.T) {
 	t.Parallel()
-	n := scheduler.NoticeContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
+	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
 	const when = "1970-01-01 00:00:00 UTC  failed  "
 
 	slack := sent(t, "slack", n)
@@ -54,14 +55,14 @@ func TestTextOfUsersStaysText(t *testing.T) {
 // TestLongMessages: a chat refuses what is too large, so a message lists fewer events, and says so.
 func TestLongMessages(t *testing.T) {
 	t.Parallel()
-	n := scheduler.NoticeContent{Count: 30}
+	n := scheduler.NotificationContent{Count: 30}
 	for range 20 {
 		n.Events = append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: strings.Repeat("é`", 150)})
 	}
 	whole := slices.Clone(n.Events)
 	for shape, chat := range chats {
-		body, err := Address{shape: shape}.body(n)
-		if err != nil || len(body) > chat.most || !utf8.Valid(body) || !strings.Contains(string(body), "30 runs failed") || !strings.Contains(string(body), "more") {
+		body, err := Address{kind: shape}.body(n)
+		if err != nil || len(body) > chat.maxBytes || !utf8.Valid(body) || !strings.Contains(string(body), "30 runs failed") || !strings.Contains(string(body), "more") {
 			t.Errorf("%s gets %d bytes, %v: %s", shape, len(body), err, body)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 var headers = []string{"Auto-Submitted", "Content-Transfer-Encoding", "Content-Type", "Date", "From", "Message-Id", "Mime-Version", "Subject", "To",
 	"User-Agent", "X-Auto-Response-Suppress", "X-Mailer"}
 
-// FuzzParse: an address that is accepted can be shown, and a mail to it reaches the receivers that it names, and no others.
+// FuzzParse: an address that is accepted can be shown, and a mail to it reaches the receivers that
+// it names, and no others.
 func FuzzParse(f *testing.F) {
 	f.Add("smtp://joe:secret@mail.example.com:587/?from=a@example.com&to=ops+alerts@example.com,Joe+Smith+%3Cb@example.com%3E")
 	f.Add("smtps://[::1]/?from=%22x%0d%0aBcc:+y%22+<a@example.com>&to=b@example.com")
@@ -32,7 +33,7 @@ func FuzzParse(f *testing.F) {
 		if a.String() == "" {
 			t.Errorf("%q is shown as nothing", text)
 		}
-		if a.shape == "mail" {
+		if a.kind == "mail" {
 			checkMail(t, a.mail)
 		}
 	})
@@ -64,7 +65,8 @@ func checkMail(t *testing.T, e envelope) {
 	}
 }
 
-// FuzzMessages: whatever users write, each chat gets a message that it takes, without a command of theirs.
+// FuzzMessages: whatever users write, each chat gets a message that it takes, without a command of
+// theirs.
 func FuzzMessages(f *testing.F) {
 	f.Add(hostile, "shop/ship")
 	f.Add("@@all @", "a```b/@here")
@@ -76,7 +78,7 @@ func FuzzMessages(f *testing.F) {
 		if runes := []rune(workflow); len(runes) > 200 {
 			workflow = string(runes[:200])
 		}
-		n := scheduler.NoticeContent{Count: 9}
+		n := scheduler.NotificationContent{Count: 9}
 		for range 9 {
 			n.Events = append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: workflow, Text: text})
 		}

@@ -19,21 +19,21 @@ import (
 	gomail "github.com/wneessen/go-mail"
 )
 
-// envelope has the sender and the receivers of a mail.
+// envelope holds the sender and the recipients of a mail.
 type envelope struct {
 	from *mail.Address
 	to   []*mail.Address
 }
 
 func envelopeOf(u *url.URL) (e envelope, err error) {
-	from, err := people(u, "from")
+	from, err := parseAddressField(u, "from")
 	if err == nil && len(from) > 1 {
 		err = errors.New(`the address of a mail server needs ?from=A&to=B: "from" names more than one sender`)
 	}
 	if err != nil {
 		return e, err
 	}
-	to, err := people(u, "to")
+	to, err := parseAddressField(u, "to")
 	if err != nil {
 		return e, err
 	}
@@ -43,13 +43,14 @@ func envelopeOf(u *url.URL) (e envelope, err error) {
 	return envelope{from[0], to}, nil
 }
 
-// plus stands for a + in a query, which may be a space or itself. It is itself in the part of a mail address before the @.
+// plus is a placeholder for a + in a query, which may mean a space or a literal +. It is literal in
+// the local part of a mail address.
 const plus = "\x00"
 
 var localPart = regexp.MustCompile(`[^\s,;:<>"@\x00][^\s,;:<>"@]*@`)
 
-// people reads the addresses in a field of the query.
-func people(u *url.URL, field string) ([]*mail.Address, error) {
+// parseAddressField parses the mail addresses in a field of u's query.
+func parseAddressField(u *url.URL, field string) ([]*mail.Address, error) {
 	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", url.QueryEscape(plus)))
 	if err != nil {
 		return nil, errors.New("the address of a mail server has a % without two hexadecimal digits behind it: write %25 for the sign itself")
@@ -62,8 +63,8 @@ func people(u *url.URL, field string) ([]*mail.Address, error) {
 	return list, nil
 }
 
-// receivers are the addresses to which mails go.
-func (e envelope) receivers() string {
+// recipients returns the recipients' addresses, separated by commas.
+func (e envelope) recipients() string {
 	var all []string
 	for _, to := range e.to {
 		all = append(all, to.Address)
@@ -71,26 +72,27 @@ func (e envelope) receivers() string {
 	return strings.Join(all, ", ")
 }
 
-// mailClient makes a client for a mail server, without connecting to it.
+// mailClient returns a client for a mail server, without connecting to it.
 func mailClient(u *url.URL) (*gomail.Client, error) {
 	host, user := u.Hostname(), u.User.Username()
 	ip := net.ParseIP(host)
 	if ip != nil && ip.To4() == nil {
 		host = "[" + host + "]"
 	}
-	options := []gomail.Option{gomail.WithTimeout(patience), gomail.WithSSLPort(false)}
+	options := []gomail.Option{gomail.WithTimeout(deliveryTimeout), gomail.WithSSLPort(false)}
 	if u.Scheme == "smtp" {
-		options = []gomail.Option{gomail.WithTimeout(patience), gomail.WithTLSPolicy(gomail.TLSOpportunistic)}
+		options = []gomail.Option{gomail.WithTimeout(deliveryTimeout), gomail.WithTLSPolicy(gomail.TLSOpportunistic)}
 		if u.Port() == "" {
 			ports := []string{"25", "587"}
-			if user != "" { // the second is the one for users
+			if user != "" { // 587 is the port for authenticated users
 				slices.Reverse(ports)
 			}
 			options = append(options, gomail.WithDialContextFunc(dialFirst(u.Hostname(), ports)))
 		}
 	}
-	// The relay of a machine or a company often has a certificate that it made itself. An attacker between the two could as well remove the offer of
-	// TLS, so refusing such a certificate protects nothing. A password is only sent to the server that the certificate names, or on this machine.
+	// The relay of a machine or a company often has a self-signed certificate. A man-in-the-middle
+	// could just as well strip the offer of TLS, so refusing such a certificate protects nothing. A
+	// password is sent only to the server that the certificate names, or to this machine.
 	if local := host == "localhost" || ip.IsLoopback(); local || u.Scheme == "smtp" && user == "" {
 		options = append(options, gomail.WithTLSConfig(&tls.Config{ServerName: host, InsecureSkipVerify: true}))
 	}
@@ -108,12 +110,13 @@ func mailClient(u *url.URL) (*gomail.Client, error) {
 	return gomail.NewClient(host, options...)
 }
 
-// dialFirst connects to the first port of a host that answers. A firewall may drop the packets to the others, so each port gets a part of the time.
+// dialFirst returns a dialer that connects to the first of the host's ports that responds. A
+// firewall may drop packets to the others, so each port gets a share of the timeout.
 func dialFirst(host string, ports []string) gomail.DialContextFunc {
 	return func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var first error
 		for _, port := range ports {
-			conn, err := (&net.Dialer{Timeout: patience / 3}).DialContext(ctx, network, net.JoinHostPort(host, port))
+			conn, err := (&net.Dialer{Timeout: deliveryTimeout / 3}).DialContext(ctx, network, net.JoinHostPort(host, port))
 			if err == nil {
 				return conn, nil
 			}
@@ -123,19 +126,21 @@ func dialFirst(host string, ports []string) gomail.DialContextFunc {
 	}
 }
 
-// message makes the mail of an alert.
-func (e envelope) message(n scheduler.NoticeContent) *gomail.Msg {
-	return e.written(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(lines(n), "\n")+"\n")
+// message builds the mail for an alert.
+func (e envelope) message(n scheduler.NotificationContent) *gomail.Msg {
+	return e.compose(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(lines(n), "\n")+"\n")
 }
 
-// written makes a mail. Its Message-ID is the id of the notice, so that a repeat can be recognised.
-func (e envelope) written(id string, at int64, subject, body string) *gomail.Msg {
+// compose builds a mail. Its Message-ID is the id of the notification, so that duplicates can be
+// detected.
+func (e envelope) compose(id string, at int64, subject, body string) *gomail.Msg {
 	m := gomail.NewMsg()
 	m.FromMailAddress(e.from)
 	m.ToMailAddress(e.to...)
 	m.SetMessageIDWithValue(id + "@coflux")
 	m.SetDateWithValue(time.UnixMilli(at))
-	// Both keep replies of people who are away from coming back: RFC 3834, and for Exchange [MS-OXCMAIL] 2.1.3.2.20.
+	// Both headers suppress out-of-office replies: RFC 3834, and for Exchange [MS-OXCMAIL]
+	// 2.1.3.2.20.
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
 	m.SetGenHeader("X-Auto-Response-Suppress", "All")
 	m.Subject(subject)

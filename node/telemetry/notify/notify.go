@@ -1,4 +1,4 @@
-// Package notify delivers the notices of alerts: to a webhook, a chat, or by mail.
+// Package notify delivers alert notifications to a webhook, to a chat service or by mail.
 package notify
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// patience is how long one delivery may take.
-const patience = 15 * time.Second
+// deliveryTimeout is how long one delivery may take.
+const deliveryTimeout = 15 * time.Second
 
 // Address is where notices go:
 //
@@ -26,33 +26,34 @@ const patience = 15 * time.Second
 //	workflow:MODULE/NAME                                   a run, with the notice as its argument
 //	command:TEXT                                           a run of a shell command, with the notice as its standard input
 type Address struct {
-	shape string // "json", a name of chats, "mail", "workflow" or "command"
-	url   *url.URL
-	mail  envelope // of a mail
-	// Module and Target of a workflow.
+	kind string // "json", a key of chats, "mail", "workflow" or "command"
+	url  *url.URL
+	mail envelope // set if kind is "mail"
+	// Module and Target name the workflow.
 	Module, Target string
 	// Command is the shell command of an address command:TEXT.
 	Command string
 }
 
-const forms = "write https://..., slack+https://..., teams+https://..., discord+https://..., smtp://USER:PASSWORD@HOST/?from=A&to=B, workflow:MODULE/NAME, or command:TEXT"
+const addressFormsHint = "write https://..., slack+https://..., teams+https://..., discord+https://..., smtp://USER:PASSWORD@HOST/?from=A&to=B, workflow:MODULE/NAME, or command:TEXT"
 
-// Workflow is the address of a workflow, MODULE/NAME.
+// Workflow returns the Address of the workflow MODULE/NAME.
 func Workflow(name string) (a Address, err error) {
 	at := strings.LastIndexByte(name, '/')
 	if at <= 0 || at == len(name)-1 {
 		return a, errors.New("the workflow has no module or no name: write workflow:MODULE/NAME")
 	}
-	return Address{shape: "workflow", Module: name[:at], Target: name[at+1:]}, nil
+	return Address{kind: "workflow", Module: name[:at], Target: name[at+1:]}, nil
 }
 
-// Arguments are those of the workflow for a notice, as JSON. A command gets the notice on its standard input.
-func (a Address) Arguments(notice []byte) ([][]byte, error) {
+// Arguments returns the workflow's JSON-encoded arguments for a notification. A command gets the
+// notification on its standard input.
+func (a Address) Arguments(notification []byte) ([][]byte, error) {
 	if a.Command == "" {
-		return [][]byte{notice}, nil
+		return [][]byte{notification}, nil
 	}
 	var texts [][]byte
-	for _, value := range []any{a.Command, map[string]string{}, string(notice)} {
+	for _, value := range []any{a.Command, map[string]string{}, string(notification)} {
 		text, err := json.Marshal(value)
 		if err != nil {
 			return nil, err
@@ -62,7 +63,7 @@ func (a Address) Arguments(notice []byte) ([][]byte, error) {
 	return texts, nil
 }
 
-// Parse reads an address. Its errors do not repeat the text, which may hold a password.
+// Parse parses an address. Its errors do not include text, which may contain a password.
 func Parse(text string) (a Address, err error) {
 	if workflow, found := strings.CutPrefix(text, "workflow:"); found {
 		return Workflow(workflow)
@@ -71,59 +72,60 @@ func Parse(text string) (a Address, err error) {
 		if command = strings.TrimSpace(command); command == "" {
 			return a, errors.New("the command is empty: write command:/opt/page")
 		}
-		return Address{shape: "command", Module: "coflux.shell", Target: "run", Command: command}, nil
+		return Address{kind: "command", Module: "coflux.shell", Target: "run", Command: command}, nil
 	}
 	a.url, err = url.Parse(text)
 	if err != nil || a.url.Hostname() == "" {
-		return a, errors.New("this is no address for notices: " + forms)
+		return a, errors.New("this is no address for notices: " + addressFormsHint)
 	}
 	switch prefix, scheme, _ := strings.Cut(a.url.Scheme, "+"); {
 	case a.url.Scheme == "http" || a.url.Scheme == "https":
-		a.shape = shapeOf(a.url)
+		a.kind = detectFormat(a.url)
 	case chats[prefix].message != nil && (scheme == "http" || scheme == "https"):
-		a.shape, a.url.Scheme = prefix, scheme
+		a.kind, a.url.Scheme = prefix, scheme
 	case a.url.Scheme == "smtp" || a.url.Scheme == "smtps":
-		a.shape = "mail"
+		a.kind = "mail"
 		a.mail, err = envelopeOf(a.url)
 		return a, err
 	default:
-		return a, errors.New("this is no address for notices: " + forms)
+		return a, errors.New("this is no address for notices: " + addressFormsHint)
 	}
 	return a, nil
 }
 
-// String gives the address without its secrets. The path of a webhook is often one.
+// String returns the address without its secrets. The path of a webhook URL is often a secret.
 func (a Address) String() string {
-	switch a.shape {
+	switch a.kind {
 	case "workflow":
 		return "workflow:" + a.Module + "/" + a.Target
 	case "command":
 		return "command:" + strings.Fields(a.Command)[0]
 	case "mail":
-		return "mail to " + a.mail.receivers()
+		return "mail to " + a.mail.recipients()
 	case "json":
 		return a.url.Scheme + "://" + a.url.Host
 	}
-	return a.shape + " at " + a.url.Host
+	return a.kind + " at " + a.url.Host
 }
 
-// Deliver sends a notice once. A workflow is started by the node itself.
+// Deliver makes one attempt to send a notification. Workflows are started by the node itself
+// instead.
 func (a Address) Deliver(ctx context.Context, content []byte) error {
-	var notice scheduler.NoticeContent
-	if err := json.Unmarshal(content, &notice); err != nil {
+	var notification scheduler.NotificationContent
+	if err := json.Unmarshal(content, &notification); err != nil {
 		return fmt.Errorf("read the notice: %w", err)
 	}
-	notice = clean(notice)
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	notification = clean(notification)
+	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
-	if a.shape == "mail" {
-		return a.send(ctx, a.mail.message(notice))
+	if a.kind == "mail" {
+		return a.send(ctx, a.mail.message(notification))
 	}
-	return a.post(ctx, notice)
+	return a.post(ctx, notification)
 }
 
-// clean puts the texts of users on one line, without invisible characters.
-func clean(n scheduler.NoticeContent) scheduler.NoticeContent {
+// clean puts each user-supplied string on one line, without invisible characters.
+func clean(n scheduler.NotificationContent) scheduler.NotificationContent {
 	n.Events = slices.Clone(n.Events)
 	for i := range n.Events {
 		n.Events[i].Text = escape.Text(strings.ReplaceAll(n.Events[i].Text, "\n", " "))

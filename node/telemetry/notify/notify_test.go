@@ -21,7 +21,7 @@ import (
 	gomail "github.com/wneessen/go-mail"
 )
 
-var notice = scheduler.NoticeContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []scheduler.AlertEvent{
+var notice = scheduler.NotificationContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []scheduler.AlertEvent{
 	{Kind: scheduler.AlertFailed, At: 1_700_000_000_000, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: "ValueError: no store"},
 	{Kind: scheduler.AlertFailed, At: 1_700_000_001_000, Workspace: "default", Workflow: "shop/ship", Run: "R2"},
 }}
@@ -105,7 +105,7 @@ func (m *mailbox) Data(r io.Reader) error {
 	return err
 }
 
-// serve gives the address of a mail server.
+// serve returns the address of a mail server.
 func serve(t *testing.T, box *mailbox, config *tls.Config) string {
 	t.Helper()
 	server := smtp.NewServer(box)
@@ -141,13 +141,13 @@ func TestMail(t *testing.T) {
 func TestDeskMailSubject(t *testing.T) {
 	t.Parallel()
 	box := &mailbox{}
-	server, err := MailServer("smtp://" + serve(t, box, nil) + "/?from=desk@example.com")
+	server, err := ParseMailServer("smtp://" + serve(t, box, nil) + "/?from=desk@example.com")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for workflow, want := range map[string]string{"monthly_report": "Monthly report", "übersicht": "Übersicht", "請求書": "請求書"} {
 		content, _ := json.Marshal(scheduler.DeskMail{Workflow: workflow, Ending: "is done", To: "ann@example.com"})
-		if err := server.TellDesk(t.Context(), "N1", 0, content); err != nil {
+		if err := server.SendDeskMail(t.Context(), "N1", 0, content); err != nil {
 			t.Fatal(err)
 		}
 		box.mu.Lock()
@@ -162,8 +162,8 @@ func TestDeskMailSubject(t *testing.T) {
 	}
 }
 
-// TestCertificates: Debian's Postfix offers TLS with a certificate that it has made itself. That is good enough for a relay without a
-// password, and on this machine.
+// TestCertificates: Debian's Postfix offers TLS with a certificate that it has made itself. That is
+// good enough for a relay without a password, and on this machine.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	web := httptest.NewTLSServer(nil) // has such a certificate
@@ -272,7 +272,8 @@ func TestReceivers(t *testing.T) {
 	}
 }
 
-// All jobs of a crontab are schedules of one workflow, so a notice names the schedule. One in the code has the name of its workflow.
+// All jobs of a crontab are schedules of one workflow, so a notice names the schedule. One in the
+// code has the name of its workflow.
 func TestNoticesNameTheSchedule(t *testing.T) {
 	t.Parallel()
 	job := scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Run: "R1", Text: "exit status 1"}
@@ -286,7 +287,7 @@ func TestNoticesNameTheSchedule(t *testing.T) {
 		{missed, "a run of schedule host1.backup was missed", "missed  coflux.shell/run  schedule host1.backup missed"},
 		{inCode, "shop/ship succeeded again", "recovered  shop/ship  R1"},
 	} {
-		n := scheduler.NoticeContent{Count: 1, Events: []scheduler.AlertEvent{tt.event}}
+		n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{tt.event}}
 		if got := Title(n); got != tt.title {
 			t.Errorf("the title is %q, want %q", got, tt.title)
 		}
@@ -298,7 +299,7 @@ func TestNoticesNameTheSchedule(t *testing.T) {
 
 func TestTitle(t *testing.T) {
 	t.Parallel()
-	for want, n := range map[string]scheduler.NoticeContent{
+	for want, n := range map[string]scheduler.NotificationContent{
 		"a run of shop/ship failed":                       {Count: 1, Events: notice.Events[:1]},
 		"node host1 is silent, 2 runs failed, and 4 more": {Count: 7, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, notice.Events...)},
 		"node host1 is silent, 2 runs failed":             {Count: 3, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, notice.Events...)},
@@ -309,7 +310,7 @@ func TestTitle(t *testing.T) {
 		}
 	}
 	for kind := range scheduler.AlertKinds {
-		if sentences[kind][0] == "" {
+		if titleFormats[kind][0] == "" {
 			t.Errorf("there is no sentence for %s", kind)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// client follows no redirects: a notice goes where the alert says.
+// client does not follow redirects, so that a notification goes only to the alert's URL.
 var client = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
-func (a Address) post(ctx context.Context, n scheduler.NoticeContent) error {
+func (a Address) post(ctx context.Context, n scheduler.NotificationContent) error {
 	body, err := a.body(n)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (a Address) post(ctx context.Context, n scheduler.NoticeContent) error {
 	r.Header.Set("Idempotency-Key", n.ID)
 	res, err := client.Do(r)
 	if err != nil {
-		var failed *url.Error // its text has the whole address
+		var failed *url.Error // its message contains the whole URL
 		if errors.As(err, &failed) {
 			err = failed.Err
 		}
@@ -45,17 +45,17 @@ func (a Address) post(ctx context.Context, n scheduler.NoticeContent) error {
 	return nil
 }
 
-// body gives the notice in the form that the receiver takes. Chats refuse large messages, so the last events may be left out. The message then says how
-// many.
-func (a Address) body(n scheduler.NoticeContent) ([]byte, error) {
-	chat, known := chats[a.shape]
+// body returns the notification in the receiver's format. Chat services refuse large messages, so
+// the last events may be omitted, in which case the message states how many.
+func (a Address) body(n scheduler.NotificationContent) ([]byte, error) {
+	chat, known := chats[a.kind]
 	if !known {
 		return json.Marshal(n)
 	}
 	title := Title(n)
 	for {
 		body, err := json.Marshal(chat.message(title, lines(n)))
-		if err != nil || len(body) <= chat.most || len(n.Events) <= 1 {
+		if err != nil || len(body) <= chat.maxBytes || len(n.Events) <= 1 {
 			return body, err
 		}
 		n.Events = n.Events[:len(n.Events)-1]

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// sentences describe each kind of event, for one subject and for several.
-var sentences = map[string][2]string{
+// titleFormats holds the singular and plural format string for each kind of event.
+var titleFormats = map[string][2]string{
 	scheduler.AlertFailed:      {"a run of %s failed", "%d runs failed"},
 	scheduler.AlertRecovered:   {"%s succeeded again", "%d jobs succeeded again"},
 	scheduler.AlertMissed:      {"a run of %s was missed", "%d runs were missed"},
@@ -27,27 +27,27 @@ var sentences = map[string][2]string{
 	scheduler.AlertTest:        {"a test%s", "%d tests"},
 }
 
-// Title summarises a notice in a line.
-func Title(n scheduler.NoticeContent) string {
+// Title returns a one-line summary of a notification.
+func Title(n scheduler.NotificationContent) string {
 	var kinds []string
-	of := map[string][]scheduler.AlertEvent{}
+	byKind := map[string][]scheduler.AlertEvent{}
 	for _, e := range n.Events {
-		if of[e.Kind] == nil {
+		if byKind[e.Kind] == nil {
 			kinds = append(kinds, e.Kind)
 		}
-		of[e.Kind] = append(of[e.Kind], e)
+		byKind[e.Kind] = append(byKind[e.Kind], e)
 	}
 	var parts []string
 	for _, kind := range kinds {
-		events, said := of[kind], sentences[kind]
+		events, formats := byKind[kind], titleFormats[kind]
 		count := len(events)
 		if len(kinds) == 1 {
 			count = n.Count // not all are listed
 		}
 		if count == 1 {
-			parts = append(parts, fmt.Sprintf(said[0], subject(events[0])))
+			parts = append(parts, fmt.Sprintf(formats[0], subject(events[0])))
 		} else {
-			parts = append(parts, fmt.Sprintf(said[1], count))
+			parts = append(parts, fmt.Sprintf(formats[1], count))
 		}
 	}
 	if more := n.Count - len(n.Events); more > 0 && len(kinds) > 1 {
@@ -56,22 +56,26 @@ func Title(n scheduler.NoticeContent) string {
 	return escape.Text(strings.Join(parts, ", "))
 }
 
-// subject names the subject of an event. Many schedules may run the same workflow, so for them, the name of the workflow is not enough.
+// subject returns the subject of an event. Many schedules may run the same workflow, so for them
+// the name of the workflow is not enough.
 func subject(e scheduler.AlertEvent) string {
-	if named(e) {
+	if hasNamedSchedule(e) {
 		return "schedule " + e.Schedule
 	}
 	return e.Workflow + e.Node
 }
 
-// named tells whether the schedule of an event has a name of its own. One in the code has that of its workflow.
-func named(e scheduler.AlertEvent) bool { return e.Schedule != "" && e.Schedule != e.Workflow }
+// hasNamedSchedule reports whether the schedule of an event has its own name. A schedule declared
+// in code has the name of its workflow.
+func hasNamedSchedule(e scheduler.AlertEvent) bool {
+	return e.Schedule != "" && e.Schedule != e.Workflow
+}
 
-// lines lists the events, one in a line.
-func lines(n scheduler.NoticeContent) (lines []string) {
+// lines formats the events, one per line.
+func lines(n scheduler.NotificationContent) (lines []string) {
 	for _, e := range n.Events {
 		schedule := ""
-		if named(e) && e.Kind != scheduler.AlertMissed { // the text of that one names it
+		if hasNamedSchedule(e) && e.Kind != scheduler.AlertMissed { // the text of that event already names the schedule
 			schedule = "schedule " + e.Schedule
 		}
 		call := ""

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// stage is the stage of an execution without a result.
+// stage is the stage of an execution that has no result yet.
 type stage int
 
 const (
@@ -16,14 +16,14 @@ const (
 	stageWaiting
 	stageQueued
 	stageRunning
-	stages // how many there are
+	numStages // the number of stages
 )
 
 func (s stage) String() string {
 	return [...]string{"scheduled", "waiting", "queued", "running"}[s]
 }
 
-// stageOf gives an execution's stage; false for one that has ended, and for nil.
+// stageOf returns an execution's stage. It returns false if e is nil or has ended.
 func stageOf(e *state.Execution) (stage, bool) {
 	switch {
 	case e == nil || e.Result != nil:
@@ -47,17 +47,19 @@ var (
 	sessionsDesc   = prometheus.NewDesc("coflux_sessions", "Agents of the whole mesh that run tasks, by state: connected, silent (out of contact), draining.", []string{"state"}, nil)
 )
 
-// Executions counts the executions of the whole mesh in the replicated state of one node. It goes along with each entry that is
-// applied, so that reading the figures does not depend on how many executions there are.
+// Executions counts the executions of the whole mesh in one node's replicated state. It is updated
+// with each applied entry, so that the cost of reading the metrics does not depend on the number of
+// executions.
 type Executions struct {
 	store *state.Store
-	// since is when this node began to count. What it replays of an older log was counted before.
+	// since is when this node started counting. Older entries that it replays were counted before.
 	since int64
 
 	mu sync.Mutex // guards the next three
-	// runs counts root executions, of which a run has one that is open at most.
-	runs, all [stages]int
-	// ready says since when executions are queued that waited for something else; of others their rows tell.
+	// runs counts root executions, of which at most one per run is open.
+	runs, all [numStages]int
+	// ready holds the time at which executions that had waited for something else were queued. For
+	// other executions, the time is in their rows.
 	ready map[state.ExecutionID]int64
 
 	created   prometheus.Counter
@@ -68,7 +70,8 @@ type Executions struct {
 	used      usage
 }
 
-// NewExecutions follows a store to which nothing has been applied yet.
+// NewExecutions returns an Executions that observes store, to which nothing may have been applied
+// yet.
 func NewExecutions(store *state.Store) *Executions {
 	x := &Executions{
 		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, used: newUsage(),
@@ -82,7 +85,7 @@ func NewExecutions(store *state.Store) *Executions {
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_execution_seconds",
 			Help: "Time from giving an execution of the whole mesh to a node until its result was committed, by type.", Buckets: Durations}, []string{"type"}),
 	}
-	for _, outcome := range []string{"completed", "failed", "cancelled", "abandoned"} { // an alert needs them before the first
+	for _, outcome := range []string{"completed", "failed", "cancelled", "abandoned"} { // alerts need the series to exist before the first event
 		x.runsEnded.WithLabelValues(outcome)
 		x.ended.WithLabelValues(outcome)
 	}
@@ -115,14 +118,14 @@ func (x *Executions) Applied(v *state.View, changed []state.ExecutionChange) {
 func (x *Executions) Restored(v *state.View) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.runs, x.all = [stages]int{}, [stages]int{}
+	x.runs, x.all = [numStages]int{}, [numStages]int{}
 	clear(x.ready)
 	for e := range v.Open() {
 		x.count(e, 1)
 	}
 }
 
-// count adds an execution to those of its stage, or takes it away. mu is held.
+// count adds n to the count for e's stage. x.mu must be held.
 func (x *Executions) count(e *state.Execution, n int) {
 	at, open := stageOf(e)
 	if !open {
@@ -134,8 +137,8 @@ func (x *Executions) count(e *state.Execution, n int) {
 	}
 }
 
-// observe counts what has happened to an execution in the entry that was just applied. Rows that only came back from the archive have
-// older times. mu is held.
+// observe counts what happened to an execution in the entry that was just applied. Rows that were
+// merely restored from the archive have older times. x.mu must be held.
 func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 	e, now := c.After, v.Time()
 	if e == nil {
@@ -148,7 +151,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 	if e.Session != "" && e.AssignedAt == now && (c.Before == nil || c.Before.Session == "") {
 		since := x.readySince(e)
 		if c.Before != nil && c.Before.Wait != state.WaitNone {
-			since = now // it was given away by the same entry that ended its wait
+			since = now // it was assigned by the same entry that ended its wait
 		}
 		x.waited.Observe(seconds(now - since))
 	}
@@ -165,7 +168,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 	}
 }
 
-// readySince is the log time from which on an execution could run. mu is held.
+// readySince returns the log time at which an execution became ready to run. x.mu must be held.
 func (x *Executions) readySince(e *state.Execution) int64 {
 	if at, waited := x.ready[e.ID()]; waited {
 		return at
@@ -173,7 +176,7 @@ func (x *Executions) readySince(e *state.Execution) int64 {
 	return max(e.CreatedAt, e.ExecuteAfter)
 }
 
-// outcomeOf names a result as lists of runs do.
+// outcomeOf returns the name that run lists use for a result type.
 func outcomeOf(t state.ResultType) string {
 	switch t {
 	case state.ResultValue:
@@ -187,8 +190,9 @@ func outcomeOf(t state.ResultType) string {
 
 func seconds(ms int64) float64 { return float64(max(ms, 0)) / 1000 }
 
-// oldest is the log time since which the oldest queued execution is ready to run; 0 when none is queued. Each queue is ordered by
-// when its executions were made or due, so that only its beginning is read.
+// oldest returns the log time at which the oldest queued execution became ready to run, or 0 if
+// none is queued. Each queue is ordered by when its executions were created or due, so only its
+// head is read.
 func (x *Executions) oldest(v *state.View) (at int64) {
 	for class := range v.Classes() {
 		if w := v.Workspace(class.Workspace); w == nil || w.State != state.WorkspaceActive {
@@ -212,7 +216,7 @@ func (x *Executions) oldest(v *state.View) (at int64) {
 	return at
 }
 
-// Describe and Collect make a collector of it.
+// Describe and Collect implement prometheus.Collector.
 func (x *Executions) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(x, ch) }
 
 func (x *Executions) Collect(ch chan<- prometheus.Metric) {
@@ -222,7 +226,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	x.mu.Lock()
 	runs, all := x.runs, x.all
 	x.mu.Unlock()
-	for s := range stages {
+	for s := range numStages {
 		gauge(runsDesc, float64(runs[s]), s.String())
 		gauge(executionsDesc, float64(all[s]), s.String())
 	}
@@ -249,7 +253,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	for at, n := range sessions {
 		gauge(sessionsDesc, float64(n), at)
 	}
-	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.waited, x.took, x.used.cpu, x.used.read, x.used.written, x.used.starved, x.used.memory} {
+	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.waited, x.took, x.used.cpu, x.used.read, x.used.written, x.used.oomKilled, x.used.memory} {
 		c.Collect(ch)
 	}
 }

@@ -57,7 +57,8 @@ func (m *mesh) root(run string) state.Execution {
 		CreatedAt: m.now + 1000, Due: true}
 }
 
-// check compares the named figures, as Prometheus reads them, without those that are 0. Of a histogram it looks at the sum.
+// check compares the named figures, as Prometheus reads them, without those that are 0. Of a
+// histogram it looks at the sum.
 func (m *mesh) check(want map[string]float64, names ...string) {
 	m.Helper()
 	reply := httptest.NewRecorder()
@@ -121,7 +122,8 @@ func TestFiguresFollowARun(t *testing.T) {
 	m.check(map[string]float64{"coflux_runs_ended_total completed": 1, "coflux_runs_created_total": 1}, "coflux_runs", "coflux_runs_ended_total", "coflux_runs_created_total")
 }
 
-// TestQueueAge: an execution that waited for something else is ready only since then, and a paused workspace is no problem.
+// TestQueueAge: an execution that waited for something else is ready only since then, and a paused
+// workspace is no problem.
 func TestQueueAge(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)

@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// reported are the figures that Raft and gossip report by themselves and that are served, by the libraries' own names. A _seconds
-// figure is a time that something took, a _total counts.
-var reported = map[string]struct{ name, help string }{
+// libraryMetrics lists the metrics emitted by the Raft and gossip libraries that are served, keyed
+// by the libraries' own names. A _seconds metric is a duration, and a _total metric is a counter.
+var libraryMetrics = map[string]struct{ name, help string }{
 	"raft.state.candidate":                 {"coflux_node_raft_elections_total", "Elections that this node has begun. Many mean that the network or a disk is slow."},
 	"raft.transition.heartbeat_timeout":    {"coflux_node_raft_heartbeat_timeouts_total", "How often this node has not heard from the leader in time."},
 	"raft.transition.leader_lease_timeout": {"coflux_node_raft_lease_timeouts_total", "How often this node has lost the lead because it did not reach a majority."},
@@ -29,18 +29,18 @@ var reported = map[string]struct{ name, help string }{
 	"memberlist.udp.received":              {"coflux_node_gossip_received_bytes_total", "Bytes of gossip that this node received by UDP."},
 }
 
-// libraries takes what Raft and gossip report. They know one receiver for the whole process, so several nodes in one process, as in
-// tests, show the same figures.
-type libraries struct {
+// librarySink receives the metrics of the Raft and gossip libraries. They support only one sink per
+// process, so several nodes in one process, as in tests, show the same metrics.
+type librarySink struct {
 	metrics.BlackholeSink
 	counters map[string]prometheus.Counter
 	times    map[string]prometheus.Summary
 }
 
-// listen makes the receiver for the figures of the libraries, at the first call.
-var listen = sync.OnceValue(func() prometheus.Collector {
-	l := &libraries{counters: map[string]prometheus.Counter{}, times: map[string]prometheus.Summary{}}
-	for key, r := range reported {
+// libraryCollector installs the sink for the libraries' metrics on the first call, and returns it.
+var libraryCollector = sync.OnceValue(func() prometheus.Collector {
+	l := &librarySink{counters: map[string]prometheus.Counter{}, times: map[string]prometheus.Summary{}}
+	for key, r := range libraryMetrics {
 		if strings.HasSuffix(r.name, "_seconds") {
 			l.times[key] = prometheus.NewSummary(prometheus.SummaryOpts{Name: r.name, Help: r.help})
 		} else {
@@ -50,33 +50,34 @@ var listen = sync.OnceValue(func() prometheus.Collector {
 	config := metrics.DefaultConfig("")
 	config.EnableHostname, config.EnableRuntimeMetrics, config.TimerGranularity = false, false, time.Second
 	if _, err := metrics.NewGlobal(config, l); err != nil {
-		panic(err) // only for a wrong configuration, and this one never changes
+		panic(err) // only for an invalid configuration, and this one is constant
 	}
 	return l
 })
 
-func (l *libraries) IncrCounter(key []string, n float32) {
-	if c := named(l.counters, key); c != nil {
+func (l *librarySink) IncrCounter(key []string, n float32) {
+	if c := lookupMetric(l.counters, key); c != nil {
 		c.Add(float64(n))
 	}
 }
 
-func (l *libraries) IncrCounterWithLabels(key []string, n float32, _ []metrics.Label) {
+func (l *librarySink) IncrCounterWithLabels(key []string, n float32, _ []metrics.Label) {
 	l.IncrCounter(key, n)
 }
 
-func (l *libraries) AddSample(key []string, seconds float32) {
-	if t := named(l.times, key); t != nil {
+func (l *librarySink) AddSample(key []string, seconds float32) {
+	if t := lookupMetric(l.times, key); t != nil {
 		t.Observe(float64(seconds))
 	}
 }
 
-func (l *libraries) AddSampleWithLabels(key []string, seconds float32, _ []metrics.Label) {
+func (l *librarySink) AddSampleWithLabels(key []string, seconds float32, _ []metrics.Label) {
 	l.AddSample(key, seconds)
 }
 
-// named finds a figure by the parts of its name. Raft reports many for each entry, so it makes no text of them.
-func named[T any](figures map[string]T, key []string) T {
+// lookupMetric returns the metric whose name consists of the parts in key. Raft reports many
+// metrics for each entry, so it avoids allocating a string.
+func lookupMetric[T any](byName map[string]T, key []string) T {
 	var buf [64]byte
 	name := buf[:0]
 	for i, part := range key {
@@ -85,13 +86,13 @@ func named[T any](figures map[string]T, key []string) T {
 		}
 		name = append(name, part...)
 	}
-	return figures[string(name)]
+	return byName[string(name)]
 }
 
-// Describe and Collect make a collector of it.
-func (l *libraries) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(l, ch) }
+// Describe and Collect implement prometheus.Collector.
+func (l *librarySink) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(l, ch) }
 
-func (l *libraries) Collect(ch chan<- prometheus.Metric) {
+func (l *librarySink) Collect(ch chan<- prometheus.Metric) {
 	for _, c := range l.counters {
 		ch <- c
 	}

@@ -1,4 +1,4 @@
-// Package prom serves a node's figures to Prometheus.
+// Package prom serves a node's metrics to Prometheus.
 package prom
 
 import (
@@ -10,14 +10,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Handler answers with everything that the collectors have, what Raft and gossip report, and figures of the process.
+// Handler returns a handler that serves the metrics of the given collectors, of Raft and gossip,
+// and of the process.
 func Handler(logger hclog.Logger, own ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(own...)
-	r.MustRegister(listen(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(libraryCollector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{ErrorLog: logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 		ErrorHandling: promhttp.ContinueOnError})
 }
 
-// Durations are the buckets of everything that may take between milliseconds and hours, in seconds.
+// Durations are the histogram buckets, in seconds, for anything that may take from milliseconds to
+// hours.
 var Durations = []float64{0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100, 300, 1000, 3000, 10_000}

@@ -5,10 +5,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// usage counts what the executions of each task have used.
+// usage counts the resource usage of the executions of each task.
 type usage struct {
-	cpu, read, written, starved *prometheus.CounterVec
-	memory                      *prometheus.HistogramVec
+	cpu, read, written, oomKilled *prometheus.CounterVec
+	memory                        *prometheus.HistogramVec
 }
 
 func newUsage() usage {
@@ -16,16 +16,17 @@ func newUsage() usage {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"task"})
 	}
 	return usage{
-		cpu:     counter("coflux_task_processor_seconds_total", "Processor time of the finished executions of the whole mesh, by task."),
-		read:    counter("coflux_task_read_bytes_total", "Bytes that the finished executions of the whole mesh have read, by task."),
-		written: counter("coflux_task_written_bytes_total", "Bytes that the finished executions of the whole mesh have written, by task."),
-		starved: counter("coflux_task_out_of_memory_total", "Executions of the whole mesh that ran out of memory, by task."),
+		cpu:       counter("coflux_task_processor_seconds_total", "Processor time of the finished executions of the whole mesh, by task."),
+		read:      counter("coflux_task_read_bytes_total", "Bytes that the finished executions of the whole mesh have read, by task."),
+		written:   counter("coflux_task_written_bytes_total", "Bytes that the finished executions of the whole mesh have written, by task."),
+		oomKilled: counter("coflux_task_out_of_memory_total", "Executions of the whole mesh that ran out of memory, by task."),
 		memory: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_task_memory_bytes", Help: "Highest memory that executions of the whole mesh had until their result, by task.",
 			Buckets: prometheus.ExponentialBuckets(state.NotableMemory, 2, 13)}, []string{"task"}),
 	}
 }
 
-// observe counts what has become known of an execution. A row without one before it has come back from the archive.
+// observe counts the newly reported resource usage of an execution. A row without a previous
+// version was restored from the archive.
 func (u usage) observe(c state.ExecutionChange) {
 	if c.Before == nil || c.After.Used == nil || c.Before.Used != nil && *c.Before.Used == *c.After.Used {
 		return
@@ -39,7 +40,7 @@ func (u usage) observe(c state.ExecutionChange) {
 	u.cpu.WithLabelValues(task).Add(float64(max(0, now.CPU-before.CPU)) / 1e6)
 	u.read.WithLabelValues(task).Add(float64(max(0, now.Read-before.Read)))
 	u.written.WithLabelValues(task).Add(float64(max(0, now.Written-before.Written)))
-	if starved := u.starved.WithLabelValues(task); now.Starved && !before.Starved { // an alert needs the zero before the first
-		starved.Inc()
+	if oomKilled := u.oomKilled.WithLabelValues(task); now.OOMKilled && !before.OOMKilled { // alerts need a zero sample before the first event
+		oomKilled.Inc()
 	}
 }

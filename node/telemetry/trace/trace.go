@@ -1,4 +1,4 @@
-// Package trace notes when an execution reached each stage between its trigger and its result.
+// Package trace records when an execution reached each stage between its trigger and its result.
 package trace
 
 import (
@@ -9,10 +9,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// traceRing is how many stages a node remembers.
-const traceRing = 1 << 16
+// ringSize is the number of stage events that a node keeps.
+const ringSize = 1 << 16
 
-// Tracer remembers the latest stages of executions, which is enough to say where the time of a recent call went. A nil tracer remembers nothing.
+// Tracer keeps the latest stage events of executions, which is enough to break down the latency of
+// a recent call. A nil Tracer records nothing.
 type Tracer struct {
 	node    string
 	Commits prometheus.Histogram
@@ -28,28 +29,28 @@ func New(node string) *Tracer {
 		Buckets: []float64{0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10}})}
 }
 
-func (t *Tracer) At(execution, stage string) {
-	t.Noted(execution, stage, time.Now())
+func (t *Tracer) Record(execution, stage string) {
+	t.RecordAt(execution, stage, time.Now())
 }
 
-// Noted notes a stage that was reached at a time in the past.
-func (t *Tracer) Noted(execution, stage string, at time.Time) {
+// RecordAt records that a stage was reached at the given past time.
+func (t *Tracer) RecordAt(execution, stage string, at time.Time) {
 	if t == nil || execution == "" {
 		return
 	}
 	e := apitype.TraceEvent{ExecutionID: execution, Stage: stage, Node: t.node, At: at.UnixNano()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.ring) < traceRing {
+	if len(t.ring) < ringSize {
 		t.ring = append(t.ring, e)
 		return
 	}
 	t.ring[t.next] = e
-	t.next = (t.next + 1) % traceRing
+	t.next = (t.next + 1) % ringSize
 }
 
-// Of gives the stages of one execution, in the order in which they were noted.
-func (t *Tracer) Of(execution string) (events []apitype.TraceEvent) {
+// Events returns the stage events of one execution, in the order in which they were recorded.
+func (t *Tracer) Events(execution string) (events []apitype.TraceEvent) {
 	if t == nil {
 		return nil
 	}

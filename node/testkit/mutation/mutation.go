@@ -1,4 +1,5 @@
-// Package mutation plants bugs into the code one by one and expects the tests to notice each. It shows that a simulator can fail.
+// Package mutation implements mutation testing: it injects bugs into the code one at a time, and
+// expects the tests to catch each. This shows that a simulator can fail.
 package mutation
 
 import (
@@ -12,8 +13,9 @@ import (
 	"testing"
 )
 
-// Bug replaces a text that occurs once in a file. It has five parts: a name; the tests that have to notice it, as a pattern for their names without
-// "Test", or "" for those of the suite; the file, from the top of the repository; the text; and what stands there instead.
+// Bug replaces a string that occurs exactly once in a file. Its five elements are: a name; the
+// tests that must catch it, as a pattern for their names without "Test", or "" for the suite's
+// default; the file, relative to the repository root; the original string; and its replacement.
 type Bug [5]string
 
 // apply returns the content of the bug's file without and with the bug.
@@ -38,14 +40,14 @@ type Suite struct {
 	Bugs     []Bug
 }
 
-// Noticed runs the tests once as they are, and once for each bug. It takes many minutes, so it
-// needs COFLUX_SLOW=1.
-func (s Suite) Noticed(t *testing.T) {
+// CheckCaught runs the tests once on the unmodified code, and once for each bug. It takes many
+// minutes, so it requires COFLUX_SLOW=1.
+func (s Suite) CheckCaught(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes many minutes: set COFLUX_SLOW=1")
 	}
-	root := top(t)
-	sound := map[string]bool{}
+	root := repoRoot(t)
+	passesUnmodified := map[string]bool{}
 	for _, b := range s.Bugs {
 		name, by, file := b[0], cmp.Or(b[1], s.By), filepath.Join(root, b[2])
 		t.Run(name, func(t *testing.T) {
@@ -53,11 +55,11 @@ func (s Suite) Noticed(t *testing.T) {
 			if err != nil {
 				t.Fatal(stale(b, err))
 			}
-			if !sound[by] {
+			if !passesUnmodified[by] {
 				if out, err := s.run(t, root, by, file, original); err != nil {
 					t.Fatalf("the tests fail without the bug: %v\n%s", err, out)
 				}
-				sound[by] = true
+				passesUnmodified[by] = true
 			}
 			out, err := s.run(t, root, by, file, mutated)
 			switch {
@@ -67,7 +69,7 @@ func (s Suite) Noticed(t *testing.T) {
 				t.Fatalf("the tests failed for another reason: %s", out)
 			}
 			for line := range strings.Lines(out) {
-				if strings.Contains(line, "--- FAIL: Test") || strings.Contains(line, "replay: ") { // the simulators say how to repeat a seed
+				if strings.Contains(line, "--- FAIL: Test") || strings.Contains(line, "replay: ") { // the simulators print how to replay a seed
 					t.Log(strings.TrimSpace(line))
 				}
 			}
@@ -75,7 +77,7 @@ func (s Suite) Noticed(t *testing.T) {
 	}
 }
 
-// run runs tests with another text in the place of one file, which itself stays as it is.
+// run runs tests with text overlaid on one file. The file itself is not modified.
 func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -90,7 +92,7 @@ func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The tests of the tables are skipped: their failure would not show that the bug was noticed.
+	// The tests of the tables are skipped: their failure would not show that the bug was caught.
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
 		"-run", "^Test(" + by + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
 	// In GOFLAGS, the overlay also applies to the programs that the tests build.
@@ -100,8 +102,8 @@ func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
 	return string(out), err
 }
 
-// top is the directory of the repository.
-func top(t testing.TB) string {
+// repoRoot returns the root directory of the repository.
+func repoRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	for ; err == nil; dir = filepath.Dir(dir) {

@@ -21,7 +21,7 @@ import (
 	"testing"
 )
 
-// stale returns the failure message for a row that no longer fits the code.
+// stale returns the failure message for a row that no longer matches the code.
 func stale(b Bug, reason error) string {
 	dir, _ := os.Getwd()
 	subtest := regexp.QuoteMeta(strings.ReplaceAll(b[0], " ", "_"))
@@ -32,9 +32,9 @@ that a test still catches it:
 }
 
 // CheckSource fails for each bug whose text does not occur exactly once in its file, or that names
-// a test that does not exist. It only reads files, so it is fast enough for every test run.
+// a test that does not exist. It only reads files, so it is fast enough forevery test run.
 func (s Suite) CheckSource(t testing.TB) {
-	root := top(t)
+	root := repoRoot(t)
 	tests := s.testNames(t, root)
 	checkTests := func(pattern string) error {
 		for _, prefix := range identifier.FindAllString(pattern, -1) {
@@ -79,7 +79,7 @@ func (s Suite) testNames(t testing.TB, root string) string {
 // CheckTypes fails for each bug that makes its Go package fail to compile. It type-checks in
 // process against the export data of the dependencies, which is much faster than a build per bug.
 func (s Suite) CheckTypes(t testing.TB) {
-	root := top(t)
+	root := repoRoot(t)
 	c := newTypeChecker(t, root, s.Bugs)
 	for _, b := range s.Bugs {
 		_, mutated, err := b.apply(root)

@@ -14,7 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// agentAlone runs an agent against leaders that the test plays: each stream that the agent opens comes out of the channel.
+// agentAlone runs an agent against leaders that the test plays: each stream that the agent opens
+// comes out of the channel.
 func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn)) {
 	t.Helper()
 	t.Parallel()

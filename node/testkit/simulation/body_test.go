@@ -62,7 +62,8 @@ func (b *simBody) say(f func()) {
 	}
 }
 
-// next gives the next line; over when the process is gone and all it said was heard, or it was killed.
+// next returns the next line; over when the process is gone and all it said was heard, or it was
+// killed.
 func (b *simBody) next() (line func(), over bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -205,7 +206,7 @@ func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (stri
 	return a.id, a.err
 }
 
-// selects waits for the first of some executions; timeout < 0 waits for ever, 0 polls.
+// selects waits for the first of some executions; timeout < 0 waits forever, 0 polls.
 func (b *simBody) selects(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
 	return b.selectsWith(pyexec.SelectRequest{}, timeout, handles...)
 }
@@ -276,7 +277,7 @@ func outcomeText(out *pyexec.Outcome) (value string, err error) {
 	return value, json.Unmarshal(out.Value.Value, &value)
 }
 
-// newProgramRand gives a body that is told a seed its own luck.
+// newProgramRand returns a body that is told a seed its own luck.
 func newProgramRand(seed string) *rand.Rand {
 	h := xxhash.Sum64String(seed)
 	return rand.New(rand.NewPCG(h, h))

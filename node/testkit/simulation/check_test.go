@@ -124,7 +124,8 @@ func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effec
 	}
 }
 
-// retried: a failure is followed by another attempt while there are retries left, and by none after that.
+// retried: a failure is followed by another attempt while there are retries left, and by none after
+// that.
 func (n *nemesis) retried(view *state.View, s *state.Step) {
 	row := 0
 	for e := range view.Attempts(s.ID()) {

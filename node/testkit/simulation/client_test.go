@@ -11,7 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// leader is a live node that a majority confirms and whose leader runs; nil when there is none just now.
+// leader is a live node that a majority confirms and whose leader runs; nil when there is none just
+// now.
 func (c *simCluster) leader() *simNode {
 	for _, n := range c.live() {
 		if n.coord.Leader() == nil || c.isFrozen(n) {
@@ -52,7 +53,8 @@ func (c *simCluster) eventually(what string, within time.Duration, ok func() boo
 	}
 }
 
-// trigger starts a run as a client does: it sends the same request to the leader until it is answered.
+// trigger starts a run as a client does: it sends the same request to the leader until it is
+// answered.
 func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 	c.t.Helper()
 	text, _ := json.Marshal(arg)

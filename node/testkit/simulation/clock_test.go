@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// The leader's wall clock is an hour off for some seconds, on one node and on three: timers that run and later ones take as
-// long as they should.
+// The leader's wall clock is an hour off for some seconds, on one node and on three: timers that
+// run and later ones take as long as they should.
 func TestSimWrongClockLeavesTimersAlone(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
@@ -39,7 +39,8 @@ func TestSimWrongClockLeavesTimersAlone(t *testing.T) {
 	}
 }
 
-// All clocks go on by an hour, as when a machine that was paused is resumed: log time follows within two minutes.
+// All clocks go on by an hour, as when a machine that was paused is resumed: log time follows
+// within two minutes.
 func TestSimLogTimeFollowsAResumedMachine(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		for _, n := range c.all() {
@@ -53,7 +54,8 @@ func TestSimLogTimeFollowsAResumedMachine(t *testing.T) {
 	})
 }
 
-// All clocks are two hours ahead for three minutes, and right again: log time comes back within minutes, and timers take as long as they should.
+// All clocks are two hours ahead for three minutes, and right again: log time comes back within
+// minutes, and timers take as long as they should.
 func TestSimLogTimeComesBack(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {

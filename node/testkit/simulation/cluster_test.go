@@ -30,8 +30,8 @@ import (
 // program is what a target does.
 type program func(b *simBody, arg string) (string, error)
 
-// simCluster is a mesh in virtual time: real Raft over a net in memory, real leaders and agents, bodies as Go functions.
-// There is no gossip, HTTP or Python. It lives in a synctest bubble.
+// simCluster is a mesh in virtual time: real Raft over a net in memory, real leaders and agents,
+// bodies as Go functions. There is no gossip, HTTP or Python. It lives in a synctest bubble.
 type simCluster struct {
 	t        testing.TB
 	began    time.Time
@@ -87,7 +87,8 @@ func newSimCluster(t testing.TB, slots int) *simCluster {
 		programs: map[string]program{}, slots: slots, pipes: map[*simPipe]bool{}}
 }
 
-// clock is time since boot. Clocks that stand still while a machine sleeps leave out the time that it slept.
+// clock is time since boot. Clocks that stand still while a machine sleeps leave out the time that
+// it slept.
 func (c *simCluster) clock() time.Duration {
 	return time.Since(c.began) + time.Duration(c.slept.Load())
 }
@@ -228,7 +229,8 @@ func (c *simCluster) settle() []scheduler.Request {
 	return out
 }
 
-// targets that a node offers: a program whose name ends with the name of a node is that node's alone.
+// targets that a node offers: a program whose name ends with the name of a node is that node's
+// alone.
 func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 	for name := range c.programs {
 		if _, at, pinned := strings.Cut(name, "@"); pinned && at != node {

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A node that has lost its majority stops soon. It keeps results on disk that no leader takes, and only waits for executions that still compute.
+// A node that has lost its majority stops soon. It keeps results on disk that no leader takes, and
+// only waits for executions that still compute.
 func TestDrainWithoutLeader(t *testing.T) {
 	for name, c := range map[string]struct{ works, from, to time.Duration }{
 		"a result that nobody takes": {0, 0, 10 * time.Second},
@@ -149,7 +150,7 @@ func TestDrainIsTakenBack(t *testing.T) {
 			t.Errorf("it does not drain: %+v", u)
 		}
 		time.Sleep(3 * time.Second)
-		stay(agent.ErrStays)
+		stay(agent.ErrRemovalCancelled)
 		a.Resume()
 		if u, ok := (<-requests).(*scheduler.UpdateSession); !ok || u.Draining {
 			t.Errorf("it still drains: %+v", u)
@@ -192,7 +193,8 @@ func TestAgentComesBackAfterDrain(t *testing.T) {
 	})
 }
 
-// What the leader assigns after the node has killed everything does not start, because it could not end.
+// What the leader assigns after the node has killed everything does not start, because it could not
+// end.
 func TestNothingStartsAfterADrain(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams

@@ -12,7 +12,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// The leader freezes with assignments on their way, and what it says after the next one leads starts nothing.
+// The leader freezes with assignments on their way, and what it says after the next one leads
+// starts nothing.
 func TestSimFrozenLeaderHoldsAssignments(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.led()
@@ -35,7 +36,8 @@ func TestSimFrozenLeaderHoldsAssignments(t *testing.T) {
 	})
 }
 
-// The node of the leader dies under load: the next one places nothing on it, so no run fails that had nothing there.
+// The node of the leader dies under load: the next one places nothing on it, so no run fails that
+// had nothing there.
 func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 	inCluster(t, 3, 8, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.led()
@@ -50,7 +52,8 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 	})
 }
 
-// An agent that does not read: its stream is cut when its queue is full, the leader goes on, the agent reconciles.
+// An agent that does not read: its stream is cut when its queue is full, the leader goes on, the
+// agent reconciles.
 func TestSimSlowAgentIsCut(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("4s")
@@ -75,7 +78,8 @@ func TestSimSlowAgentIsCut(t *testing.T) {
 	})
 }
 
-// Waits of many shapes, each of which is decided while it is being made: no wake-up is lost and no slot.
+// Waits of many shapes, each of which is decided while it is being made: no wake-up is lost and no
+// slot.
 func TestSimWakeUpsAreNotLost(t *testing.T) {
 	programs := map[string]program{"work": work, "race": func(b *simBody, arg string) (string, error) {
 		r := newProgramRand(arg)
@@ -118,7 +122,8 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 	})
 }
 
-// One of several awaited comes, then something else is awaited: the late ones of the first wait take no slot.
+// One of several awaited comes, then something else is awaited: the late ones of the first wait
+// take no slot.
 func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 	programs := map[string]program{"work": work, "first": func(b *simBody, how string) (string, error) {
 		var handles []string
@@ -145,7 +150,8 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 	})
 }
 
-// What the leader says of an execution that the agent knows starts nothing, at whatever time it comes.
+// What the leader says of an execution that the agent knows starts nothing, at whatever time it
+// comes.
 func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1s")
@@ -184,7 +190,8 @@ func TestSimCancelReachesAgentsThatWereAway(t *testing.T) {
 	})
 }
 
-// A stream on which nothing arrives any more, without an end: the agent opens another one before its lease is over.
+// A stream on which nothing arrives any more, without an end: the agent opens another one before
+// its lease is over.
 func TestSimHungStreamIsLeft(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("30s")
@@ -200,7 +207,8 @@ func TestSimHungStreamIsLeft(t *testing.T) {
 	})
 }
 
-// A leader whose proposals or questions fail for a while without the end of its term goes on leading.
+// A leader whose proposals or questions fail for a while without the end of its term goes on
+// leading.
 func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
@@ -230,7 +238,8 @@ func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 	})
 }
 
-// A step is run again while its agent cannot be reached: the new attempt waits until the old one is known to be dead.
+// A step is run again while its agent cannot be reached: the new attempt waits until the old one is
+// known to be dead.
 func TestSimAttemptsDoNotOverlap(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1m")

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 )
 
-// staleFor is how long a thawed process believes what it believed before: it reads its sockets before its Raft notices.
+// staleFor is how long a thawed process believes what it believed before: it reads its sockets
+// before its Raft notices.
 const staleFor = 300 * time.Millisecond
 
 // simHost is Raft as the coordinator of a node that may be frozen sees it.
@@ -25,8 +26,8 @@ type simHost struct {
 	failing map[string]bool
 }
 
-// fail makes proposals or confirmations fail at once, as they do while the lead is being handed over in vain, or while
-// the connections for questions are down and Raft's are not.
+// fail makes proposals or confirmations fail at once, as they do while the lead is being handed
+// over in vain, or while the connections for questions are down and Raft's are not.
 func (h *simHost) fail(what string, fails bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -49,8 +49,8 @@ func (b *simBody) hears(id string, poll bool) (*pyexec.Outcome, error) {
 	return a.out, a.err
 }
 
-// asking are the programs "ask", which asks and waits, and "poll", which asks and looks every 200 ms. began is told by
-// execution when they begin to.
+// asking are the programs "ask", which asks and waits, and "poll", which asks and looks every 200
+// ms. began is told by execution when they begin to.
 func asking(began *sync.Map) map[string]program {
 	ask := func(b *simBody) (string, error) {
 		id, err := b.asks(pyexec.InputRequest{Template: "Go on?", Schema: `{"type":"string"}`})
@@ -89,8 +89,9 @@ func asking(began *sync.Map) map[string]program {
 	}
 }
 
-// An input is shown to people within 50 ms after an execution has begun to wait for it, though nothing else happens in the mesh. The response reaches
-// the execution, though the lead goes to another node meanwhile.
+// An input is shown to people within 50 ms after an execution has begun to wait for it, though
+// nothing else happens in the mesh. The response reaches the execution, though the lead goes to
+// another node meanwhile.
 func TestSimInputs(t *testing.T) {
 	var times sync.Map
 	inCluster(t, 3, 1, asking(&times), func(t *testing.T, c *simCluster) {
@@ -166,7 +167,8 @@ func treeAsks(b *simBody, key string) error {
 	return err
 }
 
-// people answer what is listed, each question with a word of its own, until the returned function is called.
+// people answer what is listed, each question with a word of its own, until the returned function
+// is called.
 func (n *nemesis) people() (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup

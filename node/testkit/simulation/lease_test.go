@@ -17,7 +17,8 @@ const (
 	simFence   = simAbandon / 10 * 7
 )
 
-// spread starts a run whose child works on another node than its parent and neither is the leader's.
+// spread starts a run whose child works on another node than its parent and neither is the
+// leader's.
 func (c *simCluster) spread(each string) (root state.ExecutionID, child effect) {
 	c.t.Helper()
 	l := c.led()
@@ -43,7 +44,8 @@ func (c *simCluster) completed(id string) time.Duration {
 	return time.UnixMilli(c.led().store.View().Execution(parsed).CompletedAt).Sub(c.began)
 }
 
-// A node dies for good: what ran on it is given up within five seconds after its lease is over, and not before.
+// A node dies for good: what ran on it is given up within five seconds after its lease is over, and
+// not before.
 func TestSimNodeDies(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("1m")
@@ -53,13 +55,14 @@ func TestSimNodeDies(t *testing.T) {
 		if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 			t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 		}
-		if after := c.completed(child.execution) - died; after < simAbandon-2*agent.RenewEvery || after > simAbandon+5*time.Second {
+		if after := c.completed(child.execution) - died; after < simAbandon-2*agent.RenewInterval || after > simAbandon+5*time.Second {
 			t.Errorf("abandoned %v after the death", after)
 		}
 	})
 }
 
-// A node dies and what it ran may be tried again: another node does, and the caller sees only the value.
+// A node dies and what it ran may be tried again: another node does, and the caller sees only the
+// value.
 func TestSimRetryOnAnotherNode(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.led()
@@ -105,7 +108,8 @@ func TestSimDefer(t *testing.T) {
 	})
 }
 
-// A frozen node: its supervisor kills what runs in time, its late messages change nothing, and it comes back.
+// A frozen node: its supervisor kills what runs in time, its late messages change nothing, and it
+// comes back.
 func TestSimFrozenAgent(t *testing.T) {
 	for name, length := range map[string]string{"the body outlives the lease": "1m", "the result waits": "3s"} {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +162,8 @@ func TestSimShortFreeze(t *testing.T) {
 	})
 }
 
-// The leader freezes for long: agents on other nodes move to the next leader, and no process of theirs is touched.
+// The leader freezes for long: agents on other nodes move to the next leader, and no process of
+// theirs is touched.
 func TestSimFrozenLeaderTouchesNobody(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -239,10 +244,11 @@ func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 }
 
 func (n *simNode) fenceAt() time.Duration {
-	return n.agent.Look().Fence
+	return n.agent.Snapshot().Fence
 }
 
-// The lease is renewed in the moment in which it ends. Whatever the supervisor has done by then, bodies can run again.
+// The lease is renewed in the moment in which it ends. Whatever the supervisor has done by then,
+// bodies can run again.
 func TestSimLeaseRenewedAsItEnds(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
@@ -261,7 +267,8 @@ func TestSimLeaseRenewedAsItEnds(t *testing.T) {
 	})
 }
 
-// The lease counts from the moment at which the answered renewal was sent, however late the answer is read.
+// The lease counts from the moment at which the answered renewal was sent, however late the answer
+// is read.
 func TestSimLeaseCountsFromTheSending(t *testing.T) {
 	for _, offset := range []time.Duration{0, 300 * time.Millisecond, 600 * time.Millisecond} {
 		t.Run(offset.String(), func(t *testing.T) {

@@ -39,8 +39,8 @@ func (c *simCluster) silentSince(n *simNode) int64 {
 	return -1
 }
 
-// A node is cut off for a minute. What is tried again when it is lost runs elsewhere soon, what is not goes on and delivers its
-// result, and the node keeps its session.
+// A node is cut off for a minute. What is tried again when it is lost runs elsewhere soon, what is
+// not goes on and delivers its result, and the node keeps its session.
 func TestSimCutOffForAMinute(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, long := c.spread("50s")
@@ -72,7 +72,8 @@ func TestSimCutOffForAMinute(t *testing.T) {
 	})
 }
 
-// A node is cut off before it reads its assignment, which therefore never begins: its caller waits for a short lease only.
+// A node is cut off before it reads its assignment, which therefore never begins: its caller waits
+// for a short lease only.
 func TestSimCutOffBeforeTheAssignment(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.led()
@@ -90,7 +91,8 @@ func TestSimCutOffBeforeTheAssignment(t *testing.T) {
 	})
 }
 
-// While a node is cut off the mesh changes its default and its leader: the leases that are in force stay as they are.
+// While a node is cut off the mesh changes its default and its leader: the leases that are in force
+// stay as they are.
 func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, long := c.spread("50s")
@@ -136,7 +138,8 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 	})
 }
 
-// The machine of the only voter sleeps for an hour. No other node could have decided anything, so nothing is killed or given up.
+// The machine of the only voter sleeps for an hour. No other node could have decided anything, so
+// nothing is killed or given up.
 func TestSimTheOnlyVoterSleeps(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root := c.trigger("sturdy@n0", "20s")
@@ -150,14 +153,15 @@ func TestSimTheOnlyVoterSleeps(t *testing.T) {
 	})
 }
 
-// Two nodes join the only voter, which is then cut off: what it runs is fenced before it is given up.
+// Two nodes join the only voter, which is then cut off: what it runs is fenced before it is given
+// up.
 func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		first := c.all()[0]
 		root := c.trigger("sturdy@n0", "40s")
 		before := c.running(root.Run + ":2:1")
 		time.Sleep(8 * time.Second)
-		if !first.agent.Look().Free {
+		if !first.agent.Snapshot().Free {
 			t.Error("the only voter is fenced")
 		}
 		c.add(3)
@@ -174,7 +178,8 @@ func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 	})
 }
 
-// A job ends on a node that is cut off, and the node starts again before it is back: the result counts.
+// A job ends on a node that is cut off, and the node starts again before it is back: the result
+// counts.
 func TestSimAResultOutlivesItsNode(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.led()

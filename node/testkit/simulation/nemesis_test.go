@@ -22,9 +22,10 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// TestSimNemesis runs seeded faults against meshes that run random programs, heals them and checks the invariants.
-// COFLUX_SLOW=1 makes it 100, COFLUX_SIM_SEEDS sets how many; COFLUX_SIM_SEED=k replays the faults and programs of one and
-// prints them (Raft's own luck is not seeded: repeat a rare one with -count).
+// TestSimNemesis runs seeded faults against meshes that run random programs, heals them and checks
+// the invariants. COFLUX_SLOW=1 makes it 100, COFLUX_SIM_SEEDS sets how many; COFLUX_SIM_SEED=k
+// replays the faults and programs of one and prints them (Raft's own luck is not seeded: repeat a
+// rare one with -count).
 func TestSimNemesis(t *testing.T) {
 	t.Parallel()
 	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
@@ -177,8 +178,8 @@ func (n *nemesis) later(ms int, undo func()) {
 	n.clients.Go(func() { time.Sleep(d); undo() })
 }
 
-// hurts notes that a node may lose what it runs; without a majority, or with a lease that is shorter than a change of
-// the leader may take, every node may.
+// hurts notes that a node may lose what it runs; without a majority, or with a lease that is
+// shorter than a change of the leader may take, every node may.
 func (n *nemesis) hurts(victim *simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -226,7 +227,7 @@ func (n *nemesis) quiesce() {
 			return false
 		}
 		for _, o := range n.live() {
-			if o.store.Index() != l.store.Index() || !o.agent.Look().Idle {
+			if o.store.Index() != l.store.Index() || !o.agent.Snapshot().Idle {
 				return false
 			}
 		}
@@ -234,7 +235,8 @@ func (n *nemesis) quiesce() {
 	})
 }
 
-// tree is a program that its argument, a number and a depth, decides. Its value is its own execution id.
+// tree is a program that its argument, a number and a depth, decides. Its value is its own
+// execution id.
 func tree(b *simBody, arg string) (string, error) {
 	seed, id := arg, b.job.ExecutionID
 	if !strings.HasSuffix(id, ":1") {

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// has tells whether a stream has an item, or has ended.
+// has reports whether a stream has an item, or has ended.
 func (b *simBody) has(stream string, item int) (there bool) {
 	ch, now := make(chan bool, 1), pyexec.Millis(0)
 	b.number++
@@ -39,7 +39,7 @@ var patient = map[string]program{
 	// rests hands over the numbers below 60, more slowly than its reader waits for them.
 	"rests": func(b *simBody, _ string) (string, error) {
 		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- b.give(60, 0, 2*agent.ItemPatience, func(id string) { opened <- id }) }()
+		go func() { written <- b.give(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
 		reader, err := b.submit("adds", take(b, opened))
 		if err != nil {
 			return "", err
@@ -85,8 +85,8 @@ var patient = map[string]program{
 	},
 }
 
-// A reader that gives its process up after each item sees every one once, also while the lead changes and connections break. Its writer goes on because
-// a reader waits, though none reads.
+// A reader that gives its process up after each item sees every one once, also while the lead
+// changes and connections break. Its writer goes on because a reader waits, though none reads.
 func TestSimReadersThatGiveTheirProcessUp(t *testing.T) {
 	inCluster(t, 3, 2, patient, func(t *testing.T, c *simCluster) {
 		id := c.trigger("rests", "x")

@@ -62,7 +62,7 @@ func (l *effects) list() []effect {
 	return out
 }
 
-// of gives the bodies of one execution, in the order of their starts.
+// of returns the bodies of one execution, in the order of their starts.
 func (l *effects) of(execution string) (out []effect) {
 	for _, e := range l.list() {
 		if e.execution == execution {
@@ -72,7 +72,8 @@ func (l *effects) of(execution string) (out []effect) {
 	return out
 }
 
-// simRunner stands for pyexec.Pool: bodies are Go functions, and a supervisor of its own kills them at the deadline even when the node is frozen.
+// simRunner stands for pyexec.Pool: bodies are Go functions, and a supervisor of its own kills them
+// at the deadline even when the node is frozen.
 type simRunner struct {
 	node *simNode
 

@@ -18,7 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// inCluster runs a test in a mesh of n nodes in virtual time, with frames in their encoding. With COFLUX_SLOW=1, it also runs with frames as they are.
+// inCluster runs a test in a mesh of n nodes in virtual time, with frames in their encoding. With
+// COFLUX_SLOW=1, it also runs with frames as they are.
 func inCluster(t *testing.T, n, slots int, programs map[string]program, test func(t *testing.T, c *simCluster)) {
 	t.Helper()
 	t.Parallel()
@@ -168,7 +169,8 @@ var simPrograms = map[string]program{
 	},
 }
 
-// A workflow calls a workflow, which is a run of its own, in a mesh whose slots are all taken by callers.
+// A workflow calls a workflow, which is a run of its own, in a mesh whose slots are all taken by
+// callers.
 func TestSimWorkflowsCallWorkflows(t *testing.T) {
 	inCluster(t, 3, 1, simPrograms, func(t *testing.T, c *simCluster) {
 		var roots []state.ExecutionID
@@ -244,7 +246,8 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 	})
 }
 
-// The lead ends while a child runs on another node: the run completes, no body runs twice and none is killed.
+// The lead ends while a child runs on another node: the run completes, no body runs twice and none
+// is killed.
 func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 	inCluster(t, 3, 1, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -273,7 +276,7 @@ func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 	})
 }
 
-// touched tells whether a body of the run was on the node.
+// touched reports whether a body of the run was on the node.
 func (c *simCluster) touched(run, node string) bool {
 	for _, e := range c.effects.list() {
 		if e.node == node && strings.HasPrefix(e.execution, run+":") {
@@ -283,7 +286,8 @@ func (c *simCluster) touched(run, node string) bool {
 	return false
 }
 
-// Results that come while there is no leader are kept, submissions of that time wait, and no body notices it.
+// Results that come while there is no leader are kept, submissions of that time wait, and no body
+// notices it.
 func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID

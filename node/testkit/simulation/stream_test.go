@@ -8,8 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// simNet is the network between the nodes of a simulated cluster, beside Raft's own. It says which nodes are cut off from each other and which are
-// frozen. Messages on their way are kept, and arrive when the way is open again, as with TCP.
+// simNet is the network between the nodes of a simulated cluster, beside Raft's own. It says which
+// nodes are cut off from each other and which are frozen. Messages on their way are kept, and
+// arrive when the way is open again, as with TCP.
 type simNet struct {
 	mu      sync.Mutex // guards the rest
 	cuts    map[[2]string]bool
@@ -30,7 +31,7 @@ func (n *simNet) change(f func()) {
 	n.changed = make(chan struct{})
 }
 
-// cut tells whether nothing gets from one node to another.
+// cut reports whether nothing gets from one node to another.
 func (n *simNet) cut(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -64,7 +65,7 @@ func (n *simNet) until(done <-chan struct{}, ok func() bool) bool {
 // socketFrames is what a socket takes for a process that does not read, about.
 const socketFrames = 64
 
-// open tells whether frames from one end reach the other now.
+// open reports whether frames from one end reach the other now.
 func (n *simNet) open(from, to *simEnd) bool {
 	if from.pipe.hung || n.cuts[[2]string{from.node.name, to.node.name}] || n.frozen[from.node.name] {
 		return false
@@ -107,7 +108,8 @@ func newSimPipe(n *simNet, agent, leader *simNode, encoded bool) *simPipe {
 	return p
 }
 
-// pump carries frames one way. The end of one side reaches the other like a frame: not while the way is cut.
+// pump carries frames one way. The end of one side reaches the other like a frame: not while the
+// way is cut.
 func (p *simPipe) pump(from, to *simEnd) {
 	for {
 		frames, err := from.out.Take(context.Background())

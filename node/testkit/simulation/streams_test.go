@@ -95,7 +95,7 @@ func (b *simBody) give(n int, buffer int64, pause time.Duration, opened func(id 
 	}
 }
 
-// read gives the items of a part of a stream, and why nothing follows.
+// read returns the items of a part of a stream, and why nothing follows.
 func (b *simBody) read(id string, of pyexec.Stride, pause time.Duration) (items []string, reason string) {
 	s := &simStreams{bell: make(chan struct{}, 1)}
 	b.number++
@@ -171,7 +171,8 @@ var streamed = map[string]program{
 		}
 		return b.result(h)
 	},
-	// zip reads a stream with two loops of one body, the second of which is one item ahead, and counts the pairs.
+	// zip reads a stream with two loops of one body, the second of which is one item ahead, and
+	// counts the pairs.
 	"zip": func(b *simBody, id string) (string, error) {
 		loops := []*simStreams{{bell: make(chan struct{}, 1)}, {bell: make(chan struct{}, 1)}}
 		for i, s := range loops {
@@ -275,14 +276,16 @@ func TestSimTwoLoopsOverAStream(t *testing.T) {
 	})
 }
 
-// One slot is enough for a writer and its readers, because executions that wait for each other use none.
+// One slot is enough for a writer and its readers, because executions that wait for each other use
+// none.
 func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 	inCluster(t, 1, 1, streamed, func(t *testing.T, c *simCluster) {
 		c.value(c.trigger("pair", "20 0"), time.Minute, `"20 complete"`)
 	})
 }
 
-// When the writer's node is lost, readers get what is committed, then an end. Late ones see the same.
+// When the writer's node is lost, readers get what is committed, then an end. Late ones see the
+// same.
 func TestSimStreamsOfALostNode(t *testing.T) {
 	inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
 		c.answers = make(chan string, 1)

@@ -123,7 +123,8 @@ func (c *simCluster) attempts(id state.ExecutionID) (n int) {
 	return n
 }
 
-// A wait that finds nothing within its time gives the process up, and goes on when one of the handles is final.
+// A wait that finds nothing within its time gives the process up, and goes on when one of the
+// handles is final.
 func TestSimSuspendingWaits(t *testing.T) {
 	inCluster(t, 1, 2, suspended, func(t *testing.T, c *simCluster) {
 		for arg, want := range map[string]struct {
@@ -189,7 +190,8 @@ func TestSimTheSuspendedHoldNoProcess(t *testing.T) {
 	})
 }
 
-// The next attempt starts when the process of the one before is gone, after the delay, whatever the leaders do.
+// The next attempt starts when the process of the one before is gone, after the delay, whatever the
+// leaders do.
 func TestSimSuspensionThroughLeaders(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
 		began := c.clock()
@@ -226,7 +228,8 @@ func TestSimSuspensionThroughLeaders(t *testing.T) {
 	})
 }
 
-// Of several that are final the first wins, also where the agent was told of another only; and an unknown one spoils all.
+// Of several that are final the first wins, also where the agent was told of another only; and an
+// unknown one spoils all.
 func TestSimTheFirstOfTheFinalWins(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
 		var handles []string

@@ -20,9 +20,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSimTriggers lets rows and files arrive while nodes die, leaders change, clocks jump, the folder goes away, the code changes and a workflow is renamed. Each
-// gets exactly one run, as does each new content of a file with the same size and time,
-// and each successful run of a file exactly one follower. Seeds as in TestSimNemesis.
+// TestSimTriggers lets rows and files arrive while nodes die, leaders change, clocks jump, the
+// folder goes away, the code changes and a workflow is renamed. Each gets exactly one run, as does
+// each new content of a file with the same size and time, and each successful run of a file exactly
+// one follower. Seeds as in TestSimNemesis.
 func TestSimTriggers(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), uint64(3)
@@ -184,7 +185,8 @@ func (w *arrivals) disturb() {
 	}
 }
 
-// row is the workflow, and the function that returns the rows after the last one that it knows. It is slow, so that faults meet it.
+// row is the workflow, and the function that returns the rows after the last one that it knows. It
+// is slow, so that faults meet it.
 func (w *arrivals) row(b *simBody, _ string) (string, error) {
 	if !b.job.Look {
 		return "done", nil
@@ -237,7 +239,7 @@ func (w *arrivals) count() {
 		}
 	}
 	for t := range v.AllTriggers() {
-		for a := range v.Arrivals(t) {
+		for a := range v.TriggerEvents(t) {
 			w.t.Errorf("an arrival is left: %s of %s", a.What, a.Trigger)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 // TestSimWebhooks sends deliveries several times, also concurrently, while nodes crash, leaders
-// change and the webhooks are paused or rate limited. Each acknowledged delivery has exactly one run,
-// which all its acknowledgments name. Seeds are chosen as in TestSimNemesis.
+// change and the webhooks are paused or rate limited. Each acknowledged delivery has exactly one
+// run, which all its acknowledgments name. Seeds are chosen as in TestSimNemesis.
 func TestSimWebhooks(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), uint64(1)
@@ -100,7 +100,8 @@ func webhooksRun(t *testing.T, seed uint64) {
 }
 
 // send delivers once in the background. Like the node that receives a request, it asks again under
-// the same request id if the leader does not answer. It gives up soon, and does not retry a refusal.
+// the same request id if the leader does not answer. It gives up soon, and does not retry a
+// refusal.
 func (w *webhookSenders) send(d delivery) {
 	rng := rand.New(rand.NewPCG(w.rng.Uint64(), 0))
 	w.sending.Go(func() {

@@ -1,4 +1,5 @@
-// Package decode reads the texts that people give to the programs: in files, in variables and on standard input.
+// Package decode reads text that users provide to the programs in files, in environment variables
+// and on standard input.
 package decode
 
 import (
@@ -8,10 +9,11 @@ import (
 	"strings"
 )
 
-// errUTF16 is what the shell of Windows writes with >.
+// errUTF16 reports UTF-16 input, which the Windows shell writes with >.
 var errUTF16 = errors.New("it is in UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
 
-// Clean is what a person has written, without what editors add to it: a byte order mark, and the carriage returns of Windows line ends.
+// Clean returns user-written text without what editors add to it: a byte order mark, and the
+// carriage returns of Windows line endings.
 func Clean(raw []byte) (string, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) || len(raw) > 1 && (raw[0] == 0) != (raw[1] == 0) {
 		return "", errUTF16
@@ -19,13 +21,13 @@ func Clean(raw []byte) (string, error) {
 	return Value(string(raw)), nil
 }
 
-// Value is Clean for what cannot be in UTF-16, such as a variable.
+// Value is like Clean, for input that cannot be UTF-16, such as an environment variable.
 func Value(text string) string {
 	text = strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
-	return strings.TrimSuffix(text, "\r") // "$(cat FILE)" has left out the other half of the last line end
+	return strings.TrimSuffix(text, "\r") // "$(cat FILE)" strips only the \n of the last line ending
 }
 
-// File is the text in a file.
+// File returns the cleaned text of a file.
 func File(name string) (string, error) {
 	raw, err := os.ReadFile(name)
 	if err != nil {

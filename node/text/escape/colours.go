@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// colours are the codes (SGR) with which programs colour their text.
+// colours matches the SGR escape sequences with which programs color their output.
 var colours = regexp.MustCompile(`\x1b\[[0-9;:]*m`)
 
-// Plain gives a text without the codes that colour it. All other control characters stay.
+// Plain returns s without its color codes. All other control characters are kept.
 func Plain(s string) string {
 	if !strings.Contains(s, "\x1b[") {
 		return s
@@ -16,7 +16,8 @@ func Plain(s string) string {
 	return colours.ReplaceAllString(s, "")
 }
 
-// Coloured is Text for a terminal that shows colours: it keeps their codes, and switches them off at the end.
+// Coloured is like Text, for a terminal that supports color: it keeps the color codes, and resets
+// them at the end.
 func Coloured(s string) string {
 	codes := colours.FindAllStringIndex(s, -1)
 	if codes == nil {
@@ -31,10 +32,11 @@ func Coloured(s string) string {
 	return b.String() + Text(s[from:]) + "\x1b[0m"
 }
 
-// Part is a piece of a text in one look: the numbers of its code (SGR), "" for plain text.
+// Part is a run of text in one style. Style holds the parameters of its SGR codes, or "" for plain
+// text.
 type Part struct{ Style, Text string }
 
-// Parts gives a text without its codes, in pieces.
+// Parts splits s into styled parts, without the escape sequences.
 func Parts(s string) (parts []Part) {
 	from, style := 0, ""
 	add := func(to int) {

@@ -1,5 +1,5 @@
-// Package escape shows characters that have no look of their own, so that text of a run can neither steer what shows it nor pass for
-// other text.
+// Package escape makes control and invisible characters visible, so that text from a run can
+// neither control the program that displays it nor pass for other text.
 package escape
 
 import (
@@ -8,7 +8,8 @@ import (
 	"unicode"
 )
 
-// Text gives a text with control characters and invisible ones as codes, such as \x1b and \u{202e}. Line ends and tabs stay.
+// Text returns s with control and invisible characters replaced by escapes such as \x1b and
+// \u{202e}. Newlines and tabs are kept.
 func Text(s string) string {
 	if strings.IndexFunc(s, Hidden) < 0 {
 		return s
@@ -27,9 +28,10 @@ func Text(s string) string {
 	return b.String()
 }
 
-// Hidden tells characters that are not seen themselves. The page has the same rule (visible in text.js).
+// Hidden reports whether r is a control or invisible character. The web UI uses the same rule
+// (visible in text.js).
 func Hidden(r rune) bool {
-	if r >= ' ' && r <= '~' || r == '\n' || r == '\t' { // nearly all of a log
+	if r >= ' ' && r <= '~' || r == '\n' || r == '\t' { // fast path for nearly all log text
 		return false
 	}
 	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp)

@@ -1,7 +1,8 @@
-// Package suggest finds out how much names differ, to suggest what may have been meant.
+// Package suggest measures how much names differ, for "did you mean" suggestions.
 package suggest
 
-// Distance is how many letters have to be changed, added or removed to make one name of the other.
+// Distance returns the Levenshtein distance between two names: the number of letters that must be
+// changed, added or removed to turn one into the other.
 func Distance(from, to string) int {
 	row := make([]int, len(to)+1)
 	for j := range row {
@@ -21,15 +22,15 @@ func Distance(from, to string) int {
 	return row[len(to)]
 }
 
-// Closest is the one of the known names that a name with a slip of the keyboard most probably means; "" if none is near.
+// Closest returns the known name of which name is most likely a typo, or "" if none is close.
 func Closest(name string, known []string) (meant string) {
-	least := 2 // letters that differ
+	threshold := 2 // exclusive limit on the edit distance
 	if len(name) > 4 {
-		least = 3
+		threshold = 3
 	}
 	for _, one := range known {
-		if differs := Distance(name, one); differs < min(least, len(one)) {
-			meant, least = one, differs
+		if distance := Distance(name, one); distance < min(threshold, len(one)) {
+			meant, threshold = one, distance
 		}
 	}
 	return meant

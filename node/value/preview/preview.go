@@ -1,4 +1,4 @@
-// Package preview writes values and calls on one line, for lists, tracebacks and notices.
+// Package preview formats values and calls on one line, for lists, tracebacks and notifications.
 package preview
 
 import (
@@ -11,39 +11,40 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Most bounds the texts, in bytes.
-const Most = 160
+// MaxBytes is the maximum length of a preview.
+const MaxBytes = 160
 
-// maxScalar and maxLabel bound the text of an argument, in characters.
+// maxScalar and maxLabel limit the length of a formatted argument, in characters.
 const maxScalar, maxLabel = 60, 40
 
-// FirstLine is the beginning of a text, as far as a list shows it.
+// FirstLine returns the first line of text, truncated for display in a list.
 func FirstLine(text string) string {
 	text, _, _ = strings.Cut(strings.TrimSpace(text), "\n")
-	return cut(strings.TrimSpace(text), Most)
+	return truncate(strings.TrimSpace(text), MaxBytes)
 }
 
-// cut shortens a text to so many bytes.
-func cut(text string, most int) string {
-	if len(text) <= most {
+// truncate shortens text to at most maxBytes bytes.
+func truncate(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
 		return text
 	}
-	end := most - len("…")
+	end := maxBytes - len("…")
 	for !utf8.RuneStart(text[end]) {
 		end--
 	}
 	return text[:end] + "…"
 }
 
-// Arguments writes arguments as a person would, and leaves out those at the end that were not given.
+// Arguments formats arguments as a user would write them, omitting trailing arguments that were not
+// given.
 func Arguments(arguments []state.Value) string {
-	w := writer{most: Most}
+	w := writer{maxBytes: MaxBytes}
 	for i := range arguments {
 		if i > 0 {
 			w.WriteString(", ")
 		}
 		w.value(&arguments[i])
-		if w.Len() > Most {
+		if w.Len() > MaxBytes {
 			break
 		}
 	}
@@ -51,12 +52,13 @@ func Arguments(arguments []state.Value) string {
 	for strings.HasSuffix(text, notGiven) {
 		text = strings.TrimSuffix(strings.TrimSuffix(text, notGiven), ", ")
 	}
-	return cut(strings.ReplaceAll(text, notGiven, "default"), Most)
+	return truncate(strings.ReplaceAll(text, notGiven, "default"), MaxBytes)
 }
 
-// Words are the same arguments at greater length, for searches. What had a secret is left out.
-func Words(arguments []state.Value, most int) string {
-	w := writer{most: most}
+// SearchText is like Arguments, but longer, for searches. It omits arguments that contained a
+// secret.
+func SearchText(arguments []state.Value, maxBytes int) string {
+	w := writer{maxBytes: maxBytes}
 	for i := range arguments {
 		if arguments[i].Sealed == nil {
 			w.value(&arguments[i])
@@ -66,17 +68,17 @@ func Words(arguments []state.Value, most int) string {
 	return strings.ReplaceAll(w.String(), notGiven, "")
 }
 
-// Call is a call as a person would write it: `read("b.csv")`.
+// Call formats a call as a user would write it, such as `read("b.csv")`.
 func Call(target string, arguments []state.Value) string {
 	return target + "(" + Arguments(arguments) + ")"
 }
 
-// Label is the same without the target, for places with little room: long records are called after their name or id, and the middle of other long
-// arguments is left out.
+// Label is like Call without the target, for places with little space. Long records are represented
+// by their name or id, and the middle of other long arguments is elided.
 func Label(arguments []state.Value) string {
 	var texts []string
 	for i := range arguments {
-		texts = append(texts, Middle(named(&arguments[i]), maxLabel))
+		texts = append(texts, TruncateMiddle(argumentLabel(&arguments[i]), maxLabel))
 	}
 	for len(texts) > 0 && texts[len(texts)-1] == "" {
 		texts = texts[:len(texts)-1]
@@ -84,26 +86,28 @@ func Label(arguments []state.Value) string {
 	return strings.Join(texts, ", ")
 }
 
-// naming are the fields that say best which record is meant, the best first, and in the end any. Each finds the field with its value in the text of a dict or an object.
-var naming = []*regexp.Regexp{field(`name`), field(`title`), field(`id`), field(`number|code|path|file|url|key`), field(`\w+_(?:name|id|number)`), field(`\w+`)}
+// nameFieldPatterns match the fields that best identify a record, in order of preference and ending
+// with any field. Each matches the field and its value in a formatted dict or object.
+var nameFieldPatterns = []*regexp.Regexp{fieldPattern(`name`), fieldPattern(`title`), fieldPattern(`id`), fieldPattern(`number|code|path|file|url|key`), fieldPattern(`\w+_(?:name|id|number)`), fieldPattern(`\w+`)}
 
-func field(names string) *regexp.Regexp {
+func fieldPattern(names string) *regexp.Regexp {
 	return regexp.MustCompile(`(?:^\{|^\w+\(|, )((?:"(?:` + names + `)": |(?:` + names + `)=)(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\w.-]+))(?:, |[})]$)`)
 }
 
 // maxRecord is how many bytes of a record are searched for its name.
 const maxRecord = 1000
 
-// named is the text of an argument. Of a record that is too long for a label, it is only the field that names it.
-func named(v *state.Value) string {
+// argumentLabel formats an argument. For a record that is too long for a label, it returns only the
+// field that identifies it.
+func argumentLabel(v *state.Value) string {
 	text := Arguments([]state.Value{*v})
 	if utf8.RuneCountInString(text) <= maxLabel || text[0] == '"' || text[0] == '[' {
 		return text
 	}
-	w := writer{most: maxRecord}
+	w := writer{maxBytes: maxRecord}
 	w.value(v)
 	record := w.String()
-	for _, pattern := range naming {
+	for _, pattern := range nameFieldPatterns {
 		if found := pattern.FindStringSubmatch(record); found != nil {
 			return found[1] + ", …"
 		}
@@ -111,18 +115,19 @@ func named(v *state.Value) string {
 	return text
 }
 
-// Middle shortens a text to so many characters. It leaves out the middle, because paths that differ do so at their end.
-func Middle(text string, most int) string {
+// TruncateMiddle shortens text to maxRunes characters. It elides the middle, because paths tend to
+// differ at the end.
+func TruncateMiddle(text string, maxRunes int) string {
 	runes := []rune(text)
-	if len(runes) <= most {
+	if len(runes) <= maxRunes {
 		return text
 	}
-	begin := most / 4
-	return string(runes[:begin]) + "…" + string(runes[len(runes)-(most-begin-1):])
+	begin := maxRunes / 4
+	return string(runes[:begin]) + "…" + string(runes[len(runes)-(maxRunes-begin-1):])
 }
 
-// Scalar is the text of a value that is no list, dict or other container; those are "…", and so are long texts and what had a secret. Of long
-// paths the middle is left out.
+// Scalar formats a scalar value. It returns "…" for lists, dicts and other containers, for long
+// strings, and for values that contained a secret. The middle of long paths is elided.
 func Scalar(v *state.Value) string {
 	var wrapper struct {
 		Items json.RawMessage `json:"items"`
@@ -131,19 +136,20 @@ func Scalar(v *state.Value) string {
 		return "…"
 	}
 	text := Arguments([]state.Value{*v})
-	if len(text) > maxScalar && (!strings.Contains(text, "/") || strings.Contains(text, " ")) { // no path
+	if len(text) > maxScalar && (!strings.Contains(text, "/") || strings.Contains(text, " ")) { // not a path
 		return "…"
 	}
-	return Middle(text, maxScalar)
+	return TruncateMiddle(text, maxScalar)
 }
 
-// notGiven stands for an argument that was left out. No text has it, because JSON escapes it.
+// notGiven is the placeholder for an omitted argument. It occurs in no formatted string, because
+// JSON escapes it.
 const notGiven = "\x00"
 
-// writer writes values in the form of executors as plain JSON, until there is enough.
+// writer formats values in the executors' encoding as plain JSON, up to a size limit.
 type writer struct {
 	strings.Builder
-	most       int // bytes, about
+	maxBytes   int // approximate
 	references []state.Reference
 }
 
@@ -164,7 +170,7 @@ func (w *writer) value(v *state.Value) {
 }
 
 func (w *writer) any(data any) {
-	if w.Len() > w.most {
+	if w.Len() > w.maxBytes {
 		return
 	}
 	switch data := data.(type) {
@@ -181,13 +187,13 @@ func (w *writer) any(data any) {
 }
 
 func (w *writer) text(text string) {
-	if len(text) > w.most {
-		text = cut(text, w.most)
+	if len(text) > w.maxBytes {
+		text = truncate(text, w.maxBytes)
 	}
 	var line strings.Builder
 	encoder := json.NewEncoder(&line)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(text) // a text can always be written
+	_ = encoder.Encode(text) // encoding a string cannot fail
 	w.WriteString(strings.TrimSuffix(line.String(), "\n"))
 }
 
@@ -197,7 +203,7 @@ func (w *writer) list(open string, items []any, end string) {
 		if i > 0 {
 			w.WriteString(", ")
 		}
-		if w.Len() > w.most {
+		if w.Len() > w.maxBytes {
 			break
 		}
 		w.any(item)
@@ -205,13 +211,13 @@ func (w *writer) list(open string, items []any, end string) {
 	w.WriteString(end)
 }
 
-// object writes what executors wrap, by its type.
+// object writes one of the executors' typed wrappers.
 func (w *writer) object(data map[string]any) {
 	items, _ := data["items"].([]any)
 	switch kind := data["type"]; kind {
 	case "dict":
 		w.WriteString("{")
-		for i := 0; i+1 < len(items) && w.Len() <= w.most; i += 2 {
+		for i := 0; i+1 < len(items) && w.Len() <= w.maxBytes; i += 2 {
 			if i > 0 {
 				w.WriteString(", ")
 			}
@@ -238,7 +244,7 @@ func (w *writer) object(data map[string]any) {
 }
 
 func (w *writer) reference(data map[string]any) {
-	if text, ok := data["text"].(string); ok { // of something that was pickled, as Python prints it
+	if text, ok := data["text"].(string); ok { // a pickled object, as Python prints it
 		w.WriteString(text)
 		return
 	}

@@ -1,4 +1,5 @@
-// Package render writes the values of runs as plain JSON, for the command line and for the answers of webhooks.
+// Package render formats the values of runs as plain JSON, for the command line and for webhook
+// responses.
 package render
 
 import (
@@ -22,21 +23,22 @@ import (
 type Renderer struct {
 	References []apitype.Reference
 	Load       func(key string) ([]byte, error)
-	Err        error // the first one of Load
-	Brief      bool  // for people alone: objects as Python prints them, and nothing is loaded
+	Err        error // the first error from Load
+	Brief      bool  // for display only: objects as Python prints them, and nothing is loaded
 }
 
-// Render writes the data of a value.
+// Render formats the encoded data of a value.
 func (r *Renderer) Render(data []byte) (string, error) {
 	v, err := Decode(data)
 	if err != nil {
 		return "", fmt.Errorf("decode a value: %w", err)
 	}
-	return escaped(r.Any(v)), r.Err
+	return escapeHidden(r.Any(v)), r.Err
 }
 
-// escaped is JSON in which no character is hidden: printable would make something else of them.
-func escaped(text string) string {
+// escapeHidden replaces the hidden characters in JSON text with JSON escapes, because printable
+// would escape them differently.
+func escapeHidden(text string) string {
 	if strings.IndexFunc(text, escape.Hidden) < 0 {
 		return text
 	}
@@ -53,20 +55,20 @@ func escaped(text string) string {
 	return b.String()
 }
 
-// Quoted is a text as JSON.
+// Quoted returns text as a JSON string.
 func Quoted(text string) string {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(text) // a text can always be written
+	_ = enc.Encode(text) // encoding a string cannot fail
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// lineWidth is how long a list or an object may be on one line.
+// lineWidth is the maximum length of a list or an object on one line.
 const lineWidth = 100
 
-// enclose puts the members of a list or an object on one line, or on lines of their own if that is too long. A list of plain
-// values stays on one.
+// enclose puts the members of a list or an object on one line, or on separate lines if that is too
+// long. A list of scalars always stays on one line.
 func enclose(open string, parts []string, end string) string {
 	nested := func(part string) bool { return strings.HasPrefix(part, "[") || strings.HasPrefix(part, "{") }
 	text := open + strings.Join(parts, ", ") + end
@@ -76,14 +78,14 @@ func enclose(open string, parts []string, end string) string {
 	return open + "\n  " + strings.ReplaceAll(strings.Join(parts, ",\n"), "\n", "\n  ") + "\n" + end
 }
 
-// Decode decodes JSON; numbers keep their text.
+// Decode decodes JSON, preserving numbers as json.Number.
 func Decode(data []byte) (v any, err error) {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.UseNumber()
 	return v, dec.Decode(&v)
 }
 
-// Any writes a part of what Decode gave.
+// Any formats a value returned by Decode, or a part of one.
 func (r *Renderer) Any(v any) string {
 	switch v := v.(type) {
 	case bool:
@@ -108,7 +110,7 @@ func (r *Renderer) list(items []any) string {
 	return enclose("[", parts, "]")
 }
 
-// object writes a typed wrapper, or a plain object with sorted keys.
+// object formats a typed wrapper, or a plain object with sorted keys.
 func (r *Renderer) object(m map[string]any) string {
 	items, hasItems := m["items"].([]any)
 	text, hasText := m["value"].(string)
@@ -158,7 +160,7 @@ func (r *Renderer) dict(pairs []any) string {
 	return enclose("{", parts, "}")
 }
 
-// reference writes what a value refers to, with the id by which a command finds it.
+// reference formats what a value refers to, including the id by which commands find it.
 func (r *Renderer) reference(ref apitype.Reference, printed string) string {
 	switch ref.Type {
 	case "execution":
@@ -185,10 +187,12 @@ func member(name string, value any) string {
 	return Quoted(name) + ": " + string(b)
 }
 
-// fragment writes a part that is a blob of its own, with what Python prints of it if that is known. Models are JSON, and so can numbers be that JSON does not have.
+// fragment formats a part of a value that is stored as its own blob, including its Python
+// representation if known. Models are rendered as JSON, and floats that JSON cannot represent as
+// strings.
 func (r *Renderer) fragment(ref apitype.Reference, printed string) string {
 	var metadata struct{ Type, Model string }
-	_ = json.Unmarshal(ref.Metadata, &metadata) // what is missing is not shown
+	_ = json.Unmarshal(ref.Metadata, &metadata) // missing metadata is not shown
 	isNumber := ref.Format == "pickle" && metadata.Type == "float" && ref.Size < 64
 	if ref.Format == "json" || isNumber {
 		data, err := r.Load(ref.BlobKey)
@@ -199,7 +203,7 @@ func (r *Renderer) fragment(ref apitype.Reference, printed string) string {
 		if !isNumber && json.Compact(&compact, data) == nil && compact.Len() > 0 {
 			return compact.String()
 		}
-		if name := notFinite(data); isNumber && name != "" {
+		if name := nonFiniteName(data); isNumber && name != "" {
 			return Quoted(name)
 		}
 	}
@@ -213,8 +217,9 @@ func (r *Renderer) fragment(ref apitype.Reference, printed string) string {
 	return enclose("{", append(parts, member("bytes", ref.Size)), "}")
 }
 
-// notFinite names the float at the end of a pickle: its code, 8 bytes, and the end of the pickle. "" if it is an ordinary one.
-func notFinite(pickle []byte) string {
+// nonFiniteName returns the name of the non-finite float at the end of a pickle, or "" if the float
+// is finite. Such a pickle ends with the float's opcode, 8 bytes, and the end marker.
+func nonFiniteName(pickle []byte) string {
 	n := len(pickle) - 10
 	if n < 0 || pickle[n] != 'G' {
 		return ""

@@ -13,9 +13,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
 
-// Limited gives the schema of a parameter with the limits of its annotation in force. The Python package puts them under "limits", which
-// is no keyword and so refuses nothing.
-func Limited(schema json.RawMessage) json.RawMessage {
+// ApplyLimits returns a parameter's schema with the limits of its annotation enforced. The Python
+// package puts them under "limits", which is not a keyword and so refuses nothing.
+func ApplyLimits(schema json.RawMessage) json.RawMessage {
 	if !bytes.Contains(schema, []byte(`"limits"`)) {
 		return schema
 	}
@@ -24,13 +24,13 @@ func Limited(schema json.RawMessage) json.RawMessage {
 	switch {
 	case json.Unmarshal(schema, &list) == nil:
 		for i := range list {
-			list[i] = Limited(list[i])
+			list[i] = ApplyLimits(list[i])
 		}
-		schema, _ = json.Marshal(list) // of what was read as JSON
+		schema, _ = json.Marshal(list) // cannot fail: it was decoded from JSON
 	case json.Unmarshal(schema, &keywords) == nil:
 		for _, name := range []string{"anyOf", "items", "prefixItems", "additionalProperties", "propertyNames"} {
 			if inner, ok := keywords[name]; ok {
-				keywords[name] = Limited(inner)
+				keywords[name] = ApplyLimits(inner)
 			}
 		}
 		if json.Unmarshal(keywords["limits"], &limits) == nil {
@@ -42,7 +42,8 @@ func Limited(schema json.RawMessage) json.RawMessage {
 	return schema
 }
 
-// numberInText is a schema with that keyword: its bounds count also for a number that is given as a text, as a Decimal may be.
+// numberInText is a schema with the numberInText keyword: its bounds also apply to a number given
+// as a string, as a Decimal may be.
 type numberInText map[string]any
 
 func compileNumberInText(_ *jsonschema.CompilerContext, schema map[string]any) (jsonschema.SchemaExt, error) {
@@ -52,8 +53,9 @@ func compileNumberInText(_ *jsonschema.CompilerContext, schema map[string]any) (
 	return numberInText(schema), nil
 }
 
-// fitting has the results of comparing a number with a bound that satisfy it.
-var fitting = map[string][]int{"minimum": {0, 1}, "exclusiveMinimum": {1}, "maximum": {-1, 0}, "exclusiveMaximum": {-1}}
+// allowedComparisons holds, for each bound keyword, the results of comparing a number with the
+// bound that satisfy it.
+var allowedComparisons = map[string][]int{"minimum": {0, 1}, "exclusiveMinimum": {1}, "maximum": {-1, 0}, "exclusiveMaximum": {-1}}
 
 func (s numberInText) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	if text, ok := v.(string); ok && !s.fits(text) {
@@ -62,15 +64,15 @@ func (s numberInText) Validate(ctx *jsonschema.ValidatorContext, v any) {
 }
 
 func (s numberInText) fits(text string) bool {
-	number := numberOf(strings.ReplaceAll(strings.TrimSpace(text), "_", ""))
+	number := pythonNumberToJSON(strings.ReplaceAll(strings.TrimSpace(text), "_", ""))
 	if checkNumbers([]byte(number)) != nil {
 		return false
 	}
 	given, ok := new(big.Rat).SetString(number)
-	if !ok { // NaN and infinity, too
+	if !ok { // including NaN and infinity
 		return false
 	}
-	for keyword, fits := range fitting {
+	for keyword, fits := range allowedComparisons {
 		written, _ := s[keyword].(json.Number)
 		if bound, ok := new(big.Rat).SetString(string(written)); ok && !slices.Contains(fits, given.Cmp(bound)) {
 			return false

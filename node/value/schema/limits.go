@@ -11,60 +11,63 @@ import (
 )
 
 const (
-	// patience is how long a check may take: schemas can be written that take for ever.
-	patience = 5 * time.Second
-	// maxPattern is how many instructions a pattern of a schema may have.
+	// checkTimeout limits the duration of a check, because a schema can be written to take forever.
+	checkTimeout = 5 * time.Second
+	// maxPattern is the maximum number of instructions in a compiled pattern of a schema.
 	maxPattern = 5000
-	// maxSteps is how many steps all patterns together may take in one check, which is less than a second.
+	// maxSteps limits the total steps of all patterns in one check. That many steps take less than
+	// a second.
 	maxSteps = 50_000_000
 )
 
-// ErrBusy means that nothing was checked, because too many checks were going on: it can be tried again.
+// ErrBusy means that nothing was checked, because too many checks were in progress. The call can be
+// retried.
 var ErrBusy = errors.New("this node is busy with checking other answers")
 
-// errTooLong is a refusal before the work, not after it.
+// errTooLong refuses a match before the work is done, not after.
 var errTooLong = errors.New("the text is too long to be checked against the patterns of the schema")
 
-// limits are those of one check.
+// limits tracks the budget of one check.
 type limits struct {
-	over  atomic.Bool  // the caller no longer waits
-	steps atomic.Int64 // that its patterns have taken
+	abandoned atomic.Bool  // the caller has stopped waiting
+	steps     atomic.Int64 // steps taken by its patterns
 }
 
-// pattern compiles a pattern whose matches count.
-func (l *limits) pattern(text string) (jsonschema.Regexp, error) {
-	if looksAround(text) {
-		return newLooking(text, l)
+// compilePattern compiles a pattern whose matches count against l.
+func (l *limits) compilePattern(text string) (jsonschema.Regexp, error) {
+	if hasLookaround(text) {
+		return newLookaroundPattern(text, l)
 	}
 	p, err := regex.Compile(text, maxPattern)
 	if err != nil {
 		return nil, err
 	}
-	return counted{p, l}, nil
+	return countedPattern{p, l}, nil
 }
 
-type counted struct {
+type countedPattern struct {
 	*regex.Pattern
 	limits *limits
 }
 
-// MatchString ends the check by a panic if it would take too much, as the library knows no other way.
-func (c counted) MatchString(text string) bool {
+// MatchString panics to abort the check if the match would exceed the step limit, because the
+// library offers no other way.
+func (c countedPattern) MatchString(text string) bool {
 	if c.limits.steps.Add(c.Steps(text)) > maxSteps {
 		panic(errTooLong)
 	}
-	return c.Match(text, c.limits.over.Load)
+	return c.Match(text, c.limits.abandoned.Load)
 }
 
-// checking bounds the checks that go on at once.
-var checking = make(chan struct{}, 4)
+// checkSlots limits the number of concurrent checks.
+var checkSlots = make(chan struct{}, 4)
 
-// within does a check in bounded time. A panic of the library is its error.
-func within(limit time.Duration, check func(*limits) error) error {
+// runWithTimeout runs check for at most limit. It converts a panic in the library to an error.
+func runWithTimeout(limit time.Duration, check func(*limits) error) error {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
-	case checking <- struct{}{}:
+	case checkSlots <- struct{}{}:
 	case <-timer.C:
 		return ErrBusy
 	}
@@ -78,7 +81,7 @@ func within(limit time.Duration, check func(*limits) error) error {
 			default:
 				done <- fmt.Errorf("the schema cannot be used: %v", p)
 			}
-			<-checking
+			<-checkSlots
 		}()
 		done <- check(l)
 	}()
@@ -86,7 +89,7 @@ func within(limit time.Duration, check func(*limits) error) error {
 	case err := <-done:
 		return err
 	case <-timer.C:
-		l.over.Store(true)
+		l.abandoned.Store(true)
 		return fmt.Errorf("the check against the schema took longer than %s", limit)
 	}
 }

@@ -13,41 +13,44 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// location is where a schema lies for its own references.
+// location is the base URL against which a schema's references resolve.
 const location = "input:///schema"
 
-// Check says in a sentence why a text is not a JSON Schema that answers can be checked against.
+// Check returns a one-sentence error if text is not a JSON Schema against which answers can be
+// validated.
 func Check(text string) error {
-	doc, err := object(text)
+	doc, err := parseObject(text)
 	if err != nil {
 		return err
 	}
-	return within(patience, func(l *limits) error {
+	return runWithTimeout(checkTimeout, func(l *limits) error {
 		_, err := compile(doc, l)
 		return err
 	})
 }
 
-// CheckInitial returns an error if a value cannot be the initial value of an answer. It has to satisfy the schema, but required fields may be missing.
+// CheckInitial returns an error if a value cannot be the initial value of an answer. It has to
+// satisfy the schema, but required fields may be missing.
 func CheckInitial(text string, value []byte) error {
-	doc, err := object(text)
+	doc, err := parseObject(text)
 	if err != nil {
 		return err
 	}
-	relax(doc)
-	return validate(patience, doc, value)
+	removeRequired(doc)
+	return validate(checkTimeout, doc, value)
 }
 
-// Validate says why a value does not satisfy a schema. The error is a *Violation, ErrBusy, or another one if the value cannot be checked.
+// Validate returns an error if value does not satisfy the schema in text. The error is a
+// *Violation, ErrBusy, or another error if the value cannot be checked.
 func Validate(text string, value []byte) error {
-	doc, err := object(text)
+	doc, err := parseObject(text)
 	if err != nil {
 		return err
 	}
-	return validate(patience, doc, value)
+	return validate(checkTimeout, doc, value)
 }
 
-func object(text string) (map[string]any, error) {
+func parseObject(text string) (map[string]any, error) {
 	doc, err := parse([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf("not JSON: %w", err)
@@ -63,7 +66,7 @@ func validate(limit time.Duration, doc map[string]any, value []byte) error {
 	if err != nil {
 		return fmt.Errorf("not JSON: %w", err)
 	}
-	return within(limit, func(l *limits) error {
+	return runWithTimeout(limit, func(l *limits) error {
 		s, err := compile(doc, l)
 		if err != nil {
 			return err
@@ -82,14 +85,14 @@ func compile(doc map[string]any, l *limits) (*jsonschema.Schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.UseLoader(noLoader{})
-	c.UseRegexpEngine(l.pattern)
+	c.UseRegexpEngine(l.compilePattern)
 	c.AssertFormat()
-	for _, f := range []jsonschema.Format{{Name: "time", Validate: times("15:04")}, {Name: "date-time", Validate: times("2006-01-02T15:04")}} {
+	for _, f := range []jsonschema.Format{{Name: "time", Validate: timeValidator("15:04")}, {Name: "date-time", Validate: timeValidator("2006-01-02T15:04")}} {
 		c.RegisterFormat(&f)
 	}
 	c.AssertVocabs()
 	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "ends", Compile: func(*jsonschema.CompilerContext, map[string]any) (jsonschema.SchemaExt, error) {
-		return ends{l}, nil
+		return abortExtension{l}, nil
 	}})
 	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "numberInText", Compile: compileNumberInText})
 	if err := c.AddResource(location, doc); err != nil {
@@ -102,30 +105,32 @@ func compile(doc map[string]any, l *limits) (*jsonschema.Schema, error) {
 	return s, nil
 }
 
-// ends is part of each schema. It ends a check for which no caller waits any more, by a panic, as the library knows no other way.
-type ends struct{ *limits }
+// abortExtension is added to every schema. It panics to abort a check whose caller has stopped
+// waiting, because the library offers no other way.
+type abortExtension struct{ *limits }
 
-func (e ends) Validate(*jsonschema.ValidatorContext, any) {
-	if e.over.Load() {
+func (e abortExtension) Validate(*jsonschema.ValidatorContext, any) {
+	if e.abandoned.Load() {
 		panic("it takes too long")
 	}
 }
 
-// oneLine gives the cause of an error in a schema, which the library puts into the last line.
+// oneLine returns the cause of a schema error, which the library puts on the last line.
 func oneLine(err error) string {
 	lines := strings.Split(strings.TrimSpace(err.Error()), "\n")
 	return strings.ReplaceAll(strings.TrimLeft(lines[len(lines)-1], " -"), location, "the schema")
 }
 
-// noLoader refuses to fetch or read other schemas. Those of the standard are built in.
+// noLoader refuses to fetch or read other schemas. The standard's own schemas are built in.
 type noLoader struct{}
 
 func (noLoader) Load(url string) (any, error) {
 	return nil, fmt.Errorf("a schema can only refer to itself, not to %s", url)
 }
 
-// times is the format of a time: seconds may be missing, as browsers leave them out, and the offset from UTC, as Python does.
-func times(layout string) func(any) error {
+// timeValidator returns a validator for times in the given layout. Seconds are optional, because
+// browsers omit them, and so is the UTC offset, because Python omits it.
+func timeValidator(layout string) func(any) error {
 	return func(v any) error {
 		text, ok := v.(string)
 		if !ok {
@@ -140,12 +145,13 @@ func times(layout string) func(any) error {
 	}
 }
 
-// relax removes "required" from a schema and from the schemas in it, but not from those that it refers to.
-func relax(schema any) {
+// removeRequired removes "required" from a schema and its subschemas, but not from the schemas that
+// it references.
+func removeRequired(schema any) {
 	switch s := schema.(type) {
 	case []any:
 		for _, each := range s {
-			relax(each)
+			removeRequired(each)
 		}
 	case map[string]any:
 		if _, ok := s["required"].([]any); ok {
@@ -155,19 +161,20 @@ func relax(schema any) {
 			switch name {
 			case "$defs", "definitions", "const", "enum", "default", "examples":
 			default:
-				relax(each)
+				removeRequired(each)
 			}
 		}
 	}
 }
 
-// Bounds of numbers: a check computes with them exactly, so that a few bytes could stand for gigabytes.
+// Limits on numbers. Validation uses exact arithmetic, so a few bytes could otherwise expand to
+// gigabytes.
 const (
 	maxDigits   = 1000
 	maxExponent = 1000
 )
 
-// parse reads JSON with numbers as text.
+// parse decodes JSON, preserving numbers as json.Number.
 func parse(data []byte) (any, error) {
 	if err := checkNumbers(data); err != nil {
 		return nil, err
@@ -195,13 +202,13 @@ func checkNumbers(data []byte) error {
 		}
 		if i := strings.IndexAny(string(n), "eE"); i >= 0 {
 			if e, err := strconv.Atoi(string(n[i+1:])); err != nil || e > maxExponent || e < -maxExponent {
-				return fmt.Errorf("the number %s is too large or too small to be checked", cut(string(n)))
+				return fmt.Errorf("the number %s is too large or too small to be checked", truncate(string(n)))
 			}
 		}
 	}
 }
 
-func cut(text string) string {
+func truncate(text string) string {
 	if len(text) > 40 {
 		return text[:40] + "..."
 	}

@@ -109,14 +109,14 @@ func TestACheckEndsInTime(t *testing.T) { // alone: it looks at what else is bei
 			fmt.Fprintf(&defs, `"d%d":{"%s":[{"$ref":"#/definitions/d%d"},{"$ref":"#/definitions/d%d"}]},`, i, c.keyword, i+1, i+1)
 		}
 		schema := fmt.Sprintf(`{"$schema":"%s","$ref":"#/definitions/d0","definitions":{%s"d60":%s}}`, c.dialect, defs.String(), c.leaf)
-		doc, err := object(schema)
+		doc, err := parseObject(schema)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := validate(200*time.Millisecond, doc, []byte("1")); err == nil || !strings.Contains(err.Error(), "longer than") {
 			t.Errorf("%+v: %v", c, err)
 		}
-		for end := time.Now().Add(10 * time.Second); len(checking) > 0; time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(10 * time.Second); len(checkSlots) > 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%+v: the check goes on for ever", c)
 			}
@@ -126,7 +126,7 @@ func TestACheckEndsInTime(t *testing.T) { // alone: it looks at what else is bei
 
 func TestPatternsAreRefusedBeforeTheyTakeLong(t *testing.T) { // alone: it looks at what else is being checked
 	long, _ := json.Marshal(strings.Repeat("a", 900_000))
-	slow, err := object(`{"type":"string","pattern":"((a{1,30}){1,30})$b"}`)
+	slow, err := parseObject(`{"type":"string","pattern":"((a{1,30}){1,30})$b"}`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,12 +175,12 @@ func TestPatternsThatLookAround(t *testing.T) {
 }
 
 func TestABusyCheckerRefusesNoAnswer(t *testing.T) { // alone: it takes all places
-	for range cap(checking) {
-		checking <- struct{}{}
+	for range cap(checkSlots) {
+		checkSlots <- struct{}{}
 	}
 	defer func() {
-		for range cap(checking) {
-			<-checking
+		for range cap(checkSlots) {
+			<-checkSlots
 		}
 	}()
 	if err := validate(time.Millisecond, map[string]any{}, []byte("1")); !errors.Is(err, ErrBusy) {

@@ -9,43 +9,46 @@ import (
 	"time"
 )
 
-// Typed gives the JSON text of a value as it is typed on a command line. Of what the typed text can mean, a parameter gets the first that its schema accepts: JSON, a
-// constant of Python, the text itself, a number as Python reads it, or a date without dashes. What does not fit is refused later. Without a schema, the annotation decides. The error says what looks wrong, or is ErrBusy.
-func Typed(typed, schema, annotation string) (string, error) {
-	if schema == "" || namesFields(schema) {
-		return untyped(typed, annotation)
+// ParseArgument converts a value typed on a command line to JSON. It returns the first
+// interpretation that the parameter's schema accepts: JSON, a Python constant, the string itself, a
+// Python number literal, or a date without dashes. A value that does not match is refused later.
+// Without a schema, the annotation decides. The error describes the likely mistake, or is ErrBusy.
+func ParseArgument(typed, schema, annotation string) (string, error) {
+	if schema == "" || hasOnlyProperties(schema) {
+		return parseWithoutSchema(typed, annotation)
 	}
-	var meanings []string
+	var candidates []string
 	if json.Valid([]byte(typed)) {
-		meanings = append(meanings, typed)
+		candidates = append(candidates, typed)
 	} else if constant := constants[typed]; constant != "" {
-		meanings = append(meanings, constant)
+		candidates = append(candidates, constant)
 	}
-	meanings = append(meanings, quoted(typed))
-	if number := numberOf(typed); len(meanings) == 1 && number != "" {
-		meanings = append(meanings, number)
+	candidates = append(candidates, quoted(typed))
+	if number := pythonNumberToJSON(typed); len(candidates) == 1 && number != "" {
+		candidates = append(candidates, number)
 	}
 	if day, err := time.Parse("20060102", typed); err == nil {
-		meanings = append(meanings, quoted(day.Format(time.DateOnly)))
+		candidates = append(candidates, quoted(day.Format(time.DateOnly)))
 	}
-	for _, meaning := range meanings {
-		switch err := Validate(schema, []byte(meaning)); {
+	for _, candidate := range candidates {
+		switch err := Validate(schema, []byte(candidate)); {
 		case err == nil:
-			return meaning, nil
-		case errors.Is(err, ErrBusy): // a later meaning might fit, but would not be the first
+			return candidate, nil
+		case errors.Is(err, ErrBusy): // a later candidate might match, but would not be the first
 			return "", err
 		}
 	}
-	if len(meanings) == 1 && strings.IndexAny(typed, `{["`) == 0 {
-		return "", errors.New(notText(typed, ""))
+	if len(candidates) == 1 && strings.IndexAny(typed, `{["`) == 0 {
+		return "", errors.New(explainNotString(typed, ""))
 	}
-	return meanings[0], nil
+	return candidates[0], nil
 }
 
 var pythonNumber = regexp.MustCompile(`^([-+]?)(\d+(?:_\d+)*)?(?:\.(\d+(?:_\d+)*)?)?([eE][-+]?\d+)?$`)
 
-// numberOf is the JSON of a number that Python reads and JSON does not, such as .5, 5., +5, 007 and 1_000. It is "" for anything else.
-func numberOf(typed string) string {
+// pythonNumberToJSON converts a number that Python accepts and JSON does not, such as .5, 5., +5,
+// 007 and 1_000, to JSON. It returns "" for anything that is not a number.
+func pythonNumberToJSON(typed string) string {
 	parts := pythonNumber.FindStringSubmatch(typed)
 	if parts == nil || parts[2]+parts[3] == "" {
 		return ""
@@ -57,18 +60,20 @@ func numberOf(typed string) string {
 	return strings.ReplaceAll(number+parts[4], "_", "")
 }
 
-// namesFields tells whether a schema is only about the fields of an object, if the value is one. That of a model of pydantic is.
-func namesFields(schema string) bool {
-	doc, err := object(schema)
+// hasOnlyProperties reports whether a schema constrains only the fields of a value, if that value
+// is an object. The schema of a pydantic model does so.
+func hasOnlyProperties(schema string) bool {
+	doc, err := parseObject(schema)
 	return err == nil && len(doc) == 1 && doc["properties"] != nil
 }
 
-// constants of Python in JSON.
+// constants maps Python constants to JSON.
 var constants = map[string]string{"True": "true", "False": "false", "None": "null"}
 
-// untyped is the JSON text for a parameter without a schema. For one that is a str it is the text itself, unless it has quotes of its
-// own. For others it is JSON, or else text, unless it looks like a mistake.
-func untyped(typed, annotation string) (string, error) {
+// parseWithoutSchema returns the JSON for a parameter without a schema. For a str parameter that is
+// the input as a string, unless it is already quoted. For others the input is taken as JSON, or
+// else as a string, unless it looks like a mistake.
+func parseWithoutSchema(typed, annotation string) (string, error) {
 	valid := json.Valid([]byte(typed))
 	if annotation == "str" && !(valid && strings.HasPrefix(typed, `"`)) {
 		return quoted(typed), nil
@@ -76,17 +81,18 @@ func untyped(typed, annotation string) (string, error) {
 	if valid {
 		return typed, nil
 	}
-	if mistake := notText(typed, annotation); mistake != "" {
+	if mistake := explainNotString(typed, annotation); mistake != "" {
 		return "", errors.New(mistake)
 	}
 	return quoted(typed), nil
 }
 
-// noText matches the annotations of what cannot be made of a text.
-var noText = regexp.MustCompile(`^(int|float|bool|list|dict|tuple|set|frozenset)\b`)
+// nonStringAnnotation matches the annotations of types that cannot be built from a string.
+var nonStringAnnotation = regexp.MustCompile(`^(int|float|bool|list|dict|tuple|set|frozenset)\b`)
 
-// notText says why something that is not JSON cannot be meant as text, and what to write instead; "" if it can.
-func notText(typed, annotation string) string {
+// explainNotString returns why input that is not JSON cannot be meant as a string, and what to
+// write instead. It returns "" if it can.
+func explainNotString(typed, annotation string) string {
 	if word, ok := constants[typed]; ok {
 		return "JSON writes it " + word
 	}
@@ -95,7 +101,7 @@ func notText(typed, annotation string) string {
 		return `JSON needs double quotes around texts and keys: '{"a": ["b", 1]}'`
 	case strings.HasPrefix(typed, `"`):
 		return `a text ends with the quotes with which it begins: '"Joe"'`
-	case noText.MatchString(annotation):
+	case nonStringAnnotation.MatchString(annotation):
 		return "it has to be of the type " + annotation
 	}
 	return ""
@@ -105,6 +111,6 @@ func quoted(text string) string {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(text) // a text can always be written
+	_ = enc.Encode(text) // encoding a string cannot fail
 	return strings.TrimSuffix(b.String(), "\n")
 }

@@ -9,27 +9,30 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
 
-// Violation says how a value does not satisfy its schema.
+// Violation describes how a value fails to satisfy its schema.
 type Violation struct {
-	// Reason lists what failed, as `/a: type; properties`: each place in the value with the keyword, from the inside out.
+	// Reason lists what failed, as in `/a: type; properties`: each location in the value with its
+	// keyword, innermost first.
 	Reason string
-	// Message is a sentence for people.
+	// Message is a human-readable sentence.
 	Message string
-	// Place is the innermost place in the value at which something is wrong: names of fields, and numbers of items. None if that is not sure.
+	// Place is the path of the innermost invalid location in the value, as field names and item
+	// indexes. It is empty if the location is uncertain.
 	Place []string
-	// The object there lacks the fields in Missing. It has some that are Unknown, or whose names are Misnamed.
+	// Missing, Unknown and Misnamed list the fields of the object at Place that are missing, are
+	// unknown, or have invalid names.
 	Missing, Unknown, Misnamed []string
-	// Somewhere is a wrong name of a field whose place is not sure.
+	// Somewhere is an invalid field name whose location is uncertain.
 	Somewhere string
 }
 
 func (v *Violation) Error() string { return v.Message }
 
-// failure is a keyword that was not satisfied at a place in the value.
+// failure is a keyword that was not satisfied at a location in the value.
 type failure struct {
-	place   []string
+	path    []string
 	keyword string
-	kind    jsonschema.ErrorKind // nil for what is around it
+	kind    jsonschema.ErrorKind // nil for an enclosing keyword
 }
 
 func newViolation(err *jsonschema.ValidationError) *Violation {
@@ -37,42 +40,43 @@ func newViolation(err *jsonschema.ValidationError) *Violation {
 	var messages []string
 	collect(err, &found, &messages)
 	slices.SortStableFunc(found, func(a, b failure) int {
-		return cmp.Or(cmp.Compare(len(b.place), len(a.place)), slices.Compare(a.place, b.place))
+		return cmp.Or(cmp.Compare(len(b.path), len(a.path)), slices.Compare(a.path, b.path))
 	})
 	v := &Violation{}
-	if i := slices.IndexFunc(found, misplaced); i >= 0 {
+	if i := slices.IndexFunc(found, hasUnreliablePath); i >= 0 {
 		v.Somewhere = found[i].kind.(*kind.PropertyNames).Property
 	} else if len(found) > 0 {
-		v.Place = found[0].place
+		v.Place = found[0].path
 	}
 	var reasons []string
 	for _, f := range found {
-		if slices.Equal(f.place, v.Place) {
-			v.name(f.kind)
+		if slices.Equal(f.path, v.Place) {
+			v.addFieldNames(f.kind)
 		}
 		text := f.keyword
-		if len(f.place) > 0 {
-			text = pointer(f.place) + ": " + text
+		if len(f.path) > 0 {
+			text = jsonPointer(f.path) + ": " + text
 		}
 		if !slices.Contains(reasons, text) {
 			reasons = append(reasons, text)
 		}
 	}
-	const few = 5
-	if len(messages) > few {
-		messages = append(messages[:few:few], "and more")
+	const maxMessages = 5
+	if len(messages) > maxMessages {
+		messages = append(messages[:maxMessages:maxMessages], "and more")
 	}
-	v.Reason, v.Message = bounded(strings.Join(reasons, "; ")), "the answer does not fit the schema: "+bounded(strings.Join(messages, "; "))
+	v.Reason, v.Message = truncateMessage(strings.Join(reasons, "; ")), "the answer does not fit the schema: "+truncateMessage(strings.Join(messages, "; "))
 	return v
 }
 
-// misplaced says whether the place of a failure may be wrong: the library does not copy that of a field with a wrong name, and writes over it.
-func misplaced(f failure) bool {
+// hasUnreliablePath reports whether the path of a failure may be wrong: the library does not copy
+// the path of a field with an invalid name, and overwrites it.
+func hasUnreliablePath(f failure) bool {
 	_, misnamed := f.kind.(*kind.PropertyNames)
-	return misnamed && len(f.place) > 0
+	return misnamed && len(f.path) > 0
 }
 
-func (v *Violation) name(failed jsonschema.ErrorKind) {
+func (v *Violation) addFieldNames(failed jsonschema.ErrorKind) {
 	switch failed := failed.(type) {
 	case *kind.Required:
 		v.Missing = append(v.Missing, failed.Missing...)
@@ -83,7 +87,7 @@ func (v *Violation) name(failed jsonschema.ErrorKind) {
 	}
 }
 
-// collect walks the errors: leaves are what failed, the rest is where.
+// collect walks the error tree. The leaves are the failures, and the other nodes locate them.
 func collect(e *jsonschema.ValidationError, found *[]failure, messages *[]string) {
 	switch e.ErrorKind.(type) {
 	case *kind.Schema, *kind.Group, *kind.Reference:
@@ -94,16 +98,17 @@ func collect(e *jsonschema.ValidationError, found *[]failure, messages *[]string
 		if len(e.Causes) == 0 {
 			*messages = append(*messages, strings.TrimPrefix(strings.ReplaceAll(e.Error(), "\n", " "), "at '': "))
 		}
-		*found = append(*found, around(e)...)
+		*found = append(*found, enclosingFailures(e)...)
 	}
 	for _, cause := range e.Causes {
 		collect(cause, found, messages)
 	}
 }
 
-// around are the keywords by which the part of the schema that failed applies to places in the value: an object fails
-// properties when one of them fails. They are read from the place in the schema, innermost first.
-func around(e *jsonschema.ValidationError) (out []failure) {
+// enclosingFailures returns the keywords through which the failed subschema applies to locations in
+// the value: an object fails "properties" when one of its properties fails. They are derived from
+// the location in the schema, innermost first.
+func enclosingFailures(e *jsonschema.ValidationError) (out []failure) {
 	_, fragment, _ := strings.Cut(e.SchemaURL, "#")
 	path := strings.Split(strings.TrimPrefix(fragment, "/"), "/")
 	place := e.InstanceLocation
@@ -128,7 +133,7 @@ func around(e *jsonschema.ValidationError) (out []failure) {
 	return out
 }
 
-func pointer(place []string) string {
+func jsonPointer(place []string) string {
 	var b strings.Builder
 	for _, part := range place {
 		b.WriteByte('/')
@@ -137,7 +142,7 @@ func pointer(place []string) string {
 	return b.String()
 }
 
-func bounded(text string) string {
+func truncateMessage(text string) string {
 	const limit = 1000
 	if len(text) > limit {
 		return strings.ToValidUTF8(text[:limit], "") + "..."

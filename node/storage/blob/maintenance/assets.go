@@ -9,11 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// forgetAssetsAtOnce is how many assets one request forgets.
-const forgetAssetsAtOnce = 500
+// forgetAssetsBatchSize is the maximum number of assets in one ForgetAssets request.
+const forgetAssetsBatchSize = 500
 
-// eachOfAsset calls keep for the blobs of an asset that has a row.
-func (r References) eachOfAsset(ctx context.Context, a *state.Asset, keep func(key string)) error {
+// forEachAssetBlob calls keep for each blob of an asset that has a row.
+func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, keep func(key string)) error {
 	keep(a.BlobKey)
 	if a.Entry != nil {
 		keep(a.Entry.BlobKey)
@@ -29,14 +29,15 @@ func (r References) eachOfAsset(ctx context.Context, a *state.Asset, keep func(k
 	return nil
 }
 
-// forgetAssets removes the rows of assets to which nothing referred in a state, unless they were used since.
+// forgetAssets removes the rows of assets that were unreferenced in v, unless they have been used
+// since.
 func (c *collector) forgetAssets(ctx context.Context, v *state.View, unused []string) error {
 	if len(unused) == 0 {
 		return nil
 	}
 	before := scheduler.ForgetBefore(v.Meta().Time)
-	for some := range slices.Chunk(unused, forgetAssetsAtOnce) {
-		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: some, Before: before}); err != nil {
+	for batch := range slices.Chunk(unused, forgetAssetsBatchSize) {
+		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: batch, Before: before}); err != nil {
 			return fmt.Errorf("assets that nothing refers to stay for now: %w", err)
 		}
 	}

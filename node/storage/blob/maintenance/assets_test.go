@@ -29,7 +29,8 @@ func (h *holding) asset(id string, files ...string) *state.Asset {
 	return &state.Asset{ID: id, Count: len(files), BlobKey: key}
 }
 
-// The files of an asset stay for as long as it has a row; that goes when nothing else names its list.
+// The files of an asset stay for as long as it has a row; that goes when nothing else names its
+// list.
 func TestFilesOfAssetsStayWithTheirRow(t *testing.T) {
 	t.Parallel()
 	h, c := newHolding(t)

@@ -12,30 +12,31 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-// bucketPart is the part of a bucket that one mesh uses. Its name ends with the cluster id, so that no mesh removes blobs of
-// another.
+// bucketPart is the part of a bucket that one mesh uses. Its prefix ends with the cluster id, so
+// that no mesh removes the blobs of another.
 type bucketPart struct {
-	place   string // s3://BUCKET[/PREFIX]
-	cluster func() string
+	location string // s3://BUCKET[/PREFIX]
+	cluster  func() string
 
-	mu     sync.Mutex // guards the next two
-	opened *s3.Bucket // nil before the first use
-	of     string     // the cluster for which it was opened
+	mu        sync.Mutex // guards the next two
+	opened    *s3.Bucket // nil before the first use
+	openedFor string     // the cluster for which it was opened
 }
 
-// open returns an error while the node belongs to no mesh. All requests share one client, with its connections.
+// open returns the bucket's client, which all requests share along with its connections. It returns
+// an error while the node belongs to no mesh.
 func (p *bucketPart) open() (*s3.Bucket, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	name, prefix, err := s3.Split(p.place)
+	name, prefix, err := s3.Split(p.location)
 	if err != nil {
 		return nil, err
 	}
 	cluster := p.cluster()
 	if cluster == "" {
-		return nil, fmt.Errorf("blobs in %s are those of a mesh, and this node belongs to none yet", p.place)
+		return nil, fmt.Errorf("blobs in %s are those of a mesh, and this node belongs to none yet", p.location)
 	}
-	if p.opened != nil && p.of == cluster {
+	if p.opened != nil && p.openedFor == cluster {
 		return p.opened, nil
 	}
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
@@ -43,21 +44,21 @@ func (p *bucketPart) open() (*s3.Bucket, error) {
 	}
 	opened, err := s3.Open(name, prefix+cluster+"/")
 	if err == nil {
-		p.opened, p.of = opened, cluster
+		p.opened, p.openedFor = opened, cluster
 	}
 	return opened, err
 }
 
-// bucketName is the name of a blob there, as in Coflux 0.11: aa/bb/rest.
-func bucketName(key string) string { return key[:2] + "/" + key[2:4] + "/" + key[4:] }
+// objectKey returns the name of a blob in a bucket, as in Coflux 0.11: aa/bb/rest.
+func objectKey(key string) string { return key[:2] + "/" + key[2:4] + "/" + key[4:] }
 
-// get reads a blob. It returns blob.ErrNotFound, wrapped, if the bucket does not have it.
+// get reads a blob. The error wraps blob.ErrNotFound if the bucket does not have it.
 func (p *bucketPart) get(ctx context.Context, key string) (io.ReadCloser, error) {
 	b, err := p.open()
 	if err != nil {
 		return nil, err
 	}
-	r, err := b.Get(ctx, bucketName(key))
+	r, err := b.Get(ctx, objectKey(key))
 	if errors.Is(err, s3.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", blob.ErrNotFound, err)
 	}
@@ -69,23 +70,24 @@ func (p *bucketPart) has(ctx context.Context, key string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return b.Has(ctx, bucketName(key))
+	return b.Has(ctx, objectKey(key))
 }
 
-// Buckets are the places of blobs beyond the nodes.
+// Buckets is the external storage for blobs.
 type Buckets struct {
 	stores  []*bucketPart // in order: the first is written, all are read
 	archive *bucketPart   // nil for none
 }
 
-// NewBuckets returns nil if no place is given. cluster returns the cluster id, "" while the node belongs to no mesh.
+// NewBuckets returns the Buckets for the given locations, or nil if there are none. cluster returns
+// the cluster id, or "" while the node belongs to no mesh.
 func NewBuckets(stores []string, archive string, cluster func() string) *Buckets {
 	b := &Buckets{}
-	for _, place := range stores {
-		b.stores = append(b.stores, &bucketPart{place: strings.TrimRight(place, "/"), cluster: cluster})
+	for _, location := range stores {
+		b.stores = append(b.stores, &bucketPart{location: strings.TrimRight(location, "/"), cluster: cluster})
 	}
 	if archive != "" {
-		b.archive = &bucketPart{place: archive, cluster: cluster}
+		b.archive = &bucketPart{location: archive, cluster: cluster}
 	}
 	if len(b.all()) == 0 {
 		return nil
@@ -93,15 +95,15 @@ func NewBuckets(stores []string, archive string, cluster func() string) *Buckets
 	return b
 }
 
-// first is the store that is written, "" if there is none.
+// first returns the location of the store that is written to, or "" if there is none.
 func (b *Buckets) first() string {
 	if b == nil || len(b.stores) == 0 {
 		return ""
 	}
-	return b.stores[0].place
+	return b.stores[0].location
 }
 
-// all are the places in the order in which they are read.
+// all returns the buckets in the order in which they are read.
 func (b *Buckets) all() []*bucketPart {
 	all := append([]*bucketPart(nil), b.stores...)
 	if b.archive != nil {
@@ -110,12 +112,12 @@ func (b *Buckets) all() []*bucketPart {
 	return all
 }
 
-// Get implements blob.Beyond.
+// Get implements blob.ExternalStore.
 func (b *Buckets) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return getFrom(ctx, b.all(), key)
 }
 
-// Keeps implements blob.Beyond: the first store does.
+// Keeps implements blob.ExternalStore. It reports whether the first store has the blob.
 func (b *Buckets) Keeps(ctx context.Context, key string) (bool, error) {
 	if len(b.stores) == 0 {
 		return false, nil
@@ -123,11 +125,11 @@ func (b *Buckets) Keeps(ctx context.Context, key string) (bool, error) {
 	return b.stores[0].has(ctx, key)
 }
 
-// getFrom reads a blob from the first place that has it. It returns blob.ErrNotFound, wrapped, only if every place has answered that
-// it has none.
-func getFrom(ctx context.Context, places []*bucketPart, key string) (io.ReadCloser, error) {
+// getFrom reads a blob from the first bucket that has it. The error wraps blob.ErrNotFound only if
+// every bucket responded that it does not have the blob.
+func getFrom(ctx context.Context, buckets []*bucketPart, key string) (io.ReadCloser, error) {
 	missing, failed := fmt.Errorf("%w: %s", blob.ErrNotFound, key), []error(nil)
-	for _, p := range places {
+	for _, p := range buckets {
 		r, err := p.get(ctx, key)
 		if err == nil {
 			return r, nil

@@ -15,29 +15,32 @@ import (
 )
 
 const (
-	// collectEvery is how often a leader looks for blobs that nothing refers to.
-	collectEvery = 10 * time.Minute
-	// collectMost bounds the blobs that one round looks at on each node.
-	collectMost = 100_000
-	// AtOnce bounds the keys of one request to another node.
-	AtOnce = 1000
+	// gcInterval is how often the leader checks for unreferenced blobs.
+	gcInterval = 10 * time.Minute
+	// maxKeysPerRound limits the blobs that one round examines on each node.
+	maxKeysPerRound = 100_000
+	// BatchSize limits the number of keys in one request to another node.
+	BatchSize = 1000
 )
 
-// Collection orders a node to remove blobs to which nothing refers at the index. The node waits for that index first.
+// Collection instructs a node to remove blobs that are unreferenced at Index. The node waits for
+// that index first.
 type Collection struct {
 	Index uint64   `json:"index"`
 	Keys  []string `json:"keys"`
 }
 
-// blobHolder sends the requests of the collector to a node.
+// blobHolder sends the collector's requests to a node.
 type blobHolder interface {
-	// unleased lists blobs whose lease is over.
+	// unleased returns the keys of the blobs whose lease has expired.
 	unleased(ctx context.Context, node string) ([]string, error)
-	// collect makes the node remove blobs that are still not leased. It returns how many were removed.
+	// collect makes the node remove blobs that are still not leased. It returns how many were
+	// removed.
 	collect(ctx context.Context, node string, c Collection) (int, error)
 }
 
-// collector removes blobs that nothing refers to any more (../../../RULES.md 11). The fields are as in Config.
+// collector garbage-collects unreferenced blobs (../../../RULES.md 11). The fields are as in
+// Config.
 type collector struct {
 	References
 	members func() (nodes []string, complete bool)
@@ -46,61 +49,62 @@ type collector struct {
 	peers   blobHolder
 }
 
-// References reads what refers to blobs beside the rows of the state.
+// References reads the references to blobs that are stored outside the rows of the state.
 type References struct {
-	// Archived reads what archived runs and the items of long streams refer to, Assets the list of an asset's files. Both take the key of a blob.
+	// Archived reads the references of archived runs and of the items of long streams. Assets reads
+	// the list of an asset's files. Both take the key of a blob.
 	Archived func(ctx context.Context, key string) ([]string, error)
 	Assets   func(ctx context.Context, key string) (asset.List, error)
-	// Logged reads the keys of the blobs to which the log lines of a node refer.
+	// Logged returns the keys of the blobs that a node's log lines reference.
 	Logged func(ctx context.Context, node string) ([]string, error)
 }
 
-// Named returns the keys of all blobs that a state refers to, or the logs of some nodes.
-func (r References) Named(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) {
+// Referenced returns the keys of all blobs referenced by v or by the logs of the given nodes.
+func (r References) Referenced(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) {
 	named := map[string]bool{}
-	_, err := r.each(ctx, v, nodes, func(key string) { named[key] = true })
+	_, err := r.forEachReference(ctx, v, nodes, func(key string) { named[key] = true })
 	return named, err
 }
 
-// round removes blobs to which nothing refers. It returns how many copies were removed.
+// round removes unreferenced blobs. It returns how many copies were removed.
 func (c *collector) round(ctx context.Context) (removed int, err error) {
 	nodes, complete := c.members()
 	if !complete {
 		return 0, errors.New("a node of the mesh is away: what its logs refer to is not known; they are removed when it is back, was removed ('coflux nodes remove') or has been away for a day")
 	}
-	named := map[string][]string{} // nodes by key
+	candidates := map[string][]string{} // nodes by key
 	for _, node := range nodes {
 		keys, err := c.peers.unleased(ctx, node)
 		if err != nil {
 			return 0, err
 		}
 		for _, key := range keys {
-			named[key] = append(named[key], node)
+			candidates[key] = append(candidates[key], node)
 		}
 	}
-	if len(named) == 0 {
+	if len(candidates) == 0 {
 		return 0, nil
 	}
-	view, err := c.read(ctx) // after the leases were over
+	view, err := c.read(ctx) // must follow the expiry of the leases
 	if err != nil {
 		return 0, err
 	}
-	unused, err := c.each(ctx, view, nodes, func(key string) { delete(named, key) })
+	unused, err := c.forEachReference(ctx, view, nodes, func(key string) { delete(candidates, key) })
 	if err != nil {
 		return 0, err
 	}
-	if err := c.forgetAssets(ctx, view, unused); err != nil { // their files go in a later round
+	if err := c.forgetAssets(ctx, view, unused); err != nil { // their files are removed in a later round
 		return 0, err
 	}
 	perNode := map[string][]string{}
-	for key, holders := range named {
+	for key, holders := range candidates {
 		for _, node := range holders {
 			perNode[node] = append(perNode[node], key)
 		}
 	}
 	for node, keys := range perNode {
-		for some := range slices.Chunk(keys, AtOnce) {
-			n, err := c.peers.collect(ctx, node, Collection{view.Index(), some})
+		for batch := range slices.Chunk(keys, BatchSize) {
+			n, err := c.peers.collect(ctx, node, Collection{view.Index(), batch})
 			if removed += n; err != nil {
 				return removed, err
 			}
@@ -109,9 +113,9 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	return removed, nil
 }
 
-// each calls keepOne for every blob that something refers to: rows, archived runs, the logs of the nodes, and assets. It returns the
-// ids of the assets to which nothing else refers.
-func (r References) each(ctx context.Context, v *state.View, nodes []string, keepOne func(key string)) (unused []string, err error) {
+// forEachReference calls keepOne forevery blob referenced by rows, archived runs, the nodes' logs
+// or assets. It returns the ids of the assets that nothing else references.
+func (r References) forEachReference(ctx context.Context, v *state.View, nodes []string, keepOne func(key string)) (unused []string, err error) {
 	used := map[string]bool{} // by the key of an asset's list
 	for a := range v.Assets() {
 		used[a.BlobKey] = false
@@ -156,22 +160,22 @@ func (r References) each(ctx context.Context, v *state.View, nodes []string, kee
 		if !used[a.BlobKey] {
 			unused = append(unused, a.ID)
 		}
-		if err := r.eachOfAsset(ctx, a, keepOne); err != nil {
+		if err := r.forEachAssetBlob(ctx, a, keepOne); err != nil {
 			return nil, err
 		}
 	}
 	return unused, ctx.Err()
 }
 
-// CollectOnce removes the blobs to which nothing refers now. It returns how many copies were removed.
+// CollectOnce runs one round of garbage collection. It returns how many copies were removed.
 func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
 	c := &collector{References: j.references(), members: j.Present, read: j.Read, forget: j.Forget, peers: j}
 	return c.round(ctx)
 }
 
-// Collect removes blobs to which nothing refers, every ten minutes, until ctx ends. The leader does it.
+// Collect removes unreferenced blobs every ten minutes until ctx is done. It runs on the leader.
 func (j *Jobs) Collect(ctx context.Context) {
-	for clock.Pause(ctx, collectEvery) {
+	for clock.Pause(ctx, gcInterval) {
 		removed, err := j.CollectOnce(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
@@ -182,7 +186,7 @@ func (j *Jobs) Collect(ctx context.Context) {
 	}
 }
 
-// Remove removes blobs from this node, once it has seen everything that the leader had.
+// Remove removes blobs from this node, once it has applied the state up to the leader's index in c.
 func (j *Jobs) Remove(ctx context.Context, c Collection) (removed int, err error) {
 	return remove(ctx, j.Local, j.State, c)
 }

@@ -179,8 +179,8 @@ func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
 	}
 }
 
-// A writer finds an old blob, writes it anew, which changes nothing, and then proposes a row that names it: it stays, also where the
-// holders said just before that its lease was over.
+// A writer finds an old blob, writes it anew, which changes nothing, and then proposes a row that
+// names it: it stays, also where the holders said just before that its lease was over.
 func TestWhatIsWrittenAgainMeanwhileStays(t *testing.T) {
 	t.Parallel()
 	h, c := newHolding(t)

@@ -27,46 +27,50 @@ type Config struct {
 	Get  func(ctx context.Context, node, path string, query url.Values) (io.ReadCloser, error)
 	// Read returns a view of the state with everything that was committed before the call.
 	Read func(context.Context) (*state.View, error)
-	// Present are the live nodes. complete tells whether every node that holds data is among them.
+	// Present returns the live nodes. complete reports whether they include every node that holds
+	// data.
 	Present func() (nodes []string, complete bool)
-	// Changed fires when other nodes come or go, until the returned function is called.
+	// Changed returns a channel that fires when other nodes join or leave, and a function that
+	// unsubscribes.
 	Changed func() (<-chan struct{}, func())
-	// Holders gives the live nodes that are to keep copies, by id. Leavers gives the nodes that are being removed, and since when.
+	// Holders returns the ids of the live nodes that should keep copies. Leavers returns the nodes
+	// that are being removed, and since when.
 	Holders func() []string
 	Leavers func() map[string]int64
-	// Archived reads the keys of the blobs that archived runs refer to, from the blob that lists them.
+	// Archived reads the keys of the blobs that archived runs reference, from the blob that lists
+	// them.
 	Archived func(ctx context.Context, key string) ([]string, error)
-	// Logged are the keys of the blobs that this node's log lines refer to.
+	// Logged returns the keys of the blobs that this node's log lines reference.
 	Logged func() ([]string, error)
-	// Forget asks the leader to remove the rows of assets to which nothing refers.
+	// Forget asks the leader to remove the rows of unreferenced assets.
 	Forget func(ctx context.Context, r *scheduler.ForgetAssets) error
 
-	// RepairGrace and SyncEvery are shorter in tests; 0 means the usual.
+	// RepairGrace and SyncEvery are shortened in tests. Zero means the default.
 	RepairGrace, SyncEvery time.Duration
 }
 
-// Jobs are the jobs of one node.
+// Jobs holds the maintenance jobs of one node.
 type Jobs struct {
 	Config
 	repairs repairs
 }
 
-// New prepares the jobs; Repair, Collect and Sync run them.
+// New returns the jobs without starting them. Repair, Collect and Sync run them.
 func New(cfg Config) *Jobs {
-	return &Jobs{Config: cfg, repairs: repairs{hurry: make(chan struct{}, 1)}}
+	return &Jobs{Config: cfg, repairs: repairs{wake: make(chan struct{}, 1)}}
 }
 
-// references reads which blobs the state and the logs refer to.
+// references returns a reader of the blob references in the state and the logs.
 func (j *Jobs) references() References {
 	return References{Archived: j.Archived, Assets: AssetLists(j.Mesh), Logged: j.logged}
 }
 
-// Named returns the keys of all blobs that a state refers to, or the logs of some nodes.
-func (j *Jobs) Named(ctx context.Context, view *state.View, nodes []string) (map[string]bool, error) {
-	return j.references().Named(ctx, view, nodes)
+// Referenced returns the keys of all blobs referenced by view or by the logs of the given nodes.
+func (j *Jobs) Referenced(ctx context.Context, view *state.View, nodes []string) (map[string]bool, error) {
+	return j.references().Referenced(ctx, view, nodes)
 }
 
-// AssetLists reads the lists of assets' files from a store.
+// AssetLists returns a function that reads an asset's file list from s.
 func AssetLists(s blob.Store) func(ctx context.Context, key string) (asset.List, error) {
 	return func(ctx context.Context, key string) (asset.List, error) {
 		text, err := blob.Content(ctx, s, key, asset.MaxList)

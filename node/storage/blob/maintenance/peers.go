@@ -14,26 +14,26 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// The paths at which nodes answer each other's questions about blobs.
+// Paths at which nodes serve each other's requests about blobs.
 const (
-	PathMissing  = "/v1/missing"  // POST keys: which of them the node does not have
-	PathHold     = "/v1/hold"     // POST keys, to be leased: which of them the node does not have
-	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease is over
+	PathMissing  = "/v1/missing"  // POST keys: returns those that the node lacks
+	PathHold     = "/v1/hold"     // POST keys to lease: returns those that the node lacks
+	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease has expired
 	PathLogged   = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
 	PathCollect  = "/v1/collect"  // POST a Collection
 )
 
 // Missing asks a node which of the blobs it does not have.
 func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]string, error) {
-	return j.lacks(ctx, node, PathMissing, keys)
+	return j.postKeys(ctx, node, PathMissing, keys)
 }
 
 // Hold leases blobs on a node. It returns those that the node does not have.
 func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
-	return j.lacks(ctx, node, PathHold, keys)
+	return j.postKeys(ctx, node, PathHold, keys)
 }
 
-func (j *Jobs) lacks(ctx context.Context, node, path string, keys []string) (missing []string, err error) {
+func (j *Jobs) postKeys(ctx context.Context, node, path string, keys []string) (missing []string, err error) {
 	body, err := json.Marshal(keys)
 	if err != nil {
 		return nil, err
@@ -47,19 +47,20 @@ func (j *Jobs) unleased(ctx context.Context, node string) ([]string, error) {
 	return j.unleasedIn(ctx, node, "")
 }
 
-// unleasedIn lists the blobs that are not leased on a node. The node refuses if store is not its first store; "" stands for any.
+// unleasedIn returns the keys of a node's unleased blobs. The node refuses unless store is its
+// first store or "".
 func (j *Jobs) unleasedIn(ctx context.Context, node, store string) ([]string, error) {
 	if node == j.Node {
 		return unleased(j.Local)
 	}
-	return j.keysOf(ctx, node, PathUnleased, url.Values{"store": {store}})
+	return j.fetchKeys(ctx, node, PathUnleased, url.Values{"store": {store}})
 }
 
 func (j *Jobs) logged(ctx context.Context, node string) ([]string, error) {
 	if node == j.Node {
 		return j.Logged()
 	}
-	return j.keysOf(ctx, node, PathLogged, nil)
+	return j.fetchKeys(ctx, node, PathLogged, nil)
 }
 
 func (j *Jobs) collect(ctx context.Context, node string, c Collection) (removed int, err error) {
@@ -75,8 +76,8 @@ func (j *Jobs) collect(ctx context.Context, node string, c Collection) (removed 
 	return removed, j.Call(ctx, node, PathCollect, body, &removed)
 }
 
-// keysOf reads a list of keys from a node.
-func (j *Jobs) keysOf(ctx context.Context, node, path string, query url.Values) (keys []string, err error) {
+// fetchKeys reads a list of keys from a node.
+func (j *Jobs) fetchKeys(ctx context.Context, node, path string, query url.Values) (keys []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	rc, err := j.Get(ctx, node, path, query)
@@ -90,7 +91,7 @@ func (j *Jobs) keysOf(ctx context.Context, node, path string, query url.Values) 
 		if err := in.Decode(&key); err == nil && key == endOfKeys {
 			return keys, nil
 		} else if errors.Is(err, io.EOF) {
-			return nil, io.ErrUnexpectedEOF // a list that was cut off must not be taken for a whole one
+			return nil, io.ErrUnexpectedEOF // a truncated list must not be mistaken for a complete one
 		} else if err != nil {
 			return nil, err
 		}
@@ -98,11 +99,11 @@ func (j *Jobs) keysOf(ctx context.Context, node, path string, query url.Values) 
 	}
 }
 
-// endOfKeys ends a list of keys.
+// endOfKeys terminates a list of keys.
 const endOfKeys = "end"
 
-// unleased lists blobs of this node whose lease is over. It begins with a random key: if there are more than one round looks at, each
-// gets its turn.
+// unleased returns the keys of this node's blobs whose lease has expired. It starts at a random
+// key, so that every blob is eventually examined even if there are more than maxKeysPerRound.
 func unleased(local *blob.Local) (keys []string, err error) {
 	from := fmt.Sprintf("%02x", rand.IntN(256))
 	for _, behind := range []bool{true, false} {
@@ -113,7 +114,7 @@ func unleased(local *blob.Local) (keys []string, err error) {
 			if key >= from != behind {
 				continue
 			}
-			if keys = append(keys, key); len(keys) == collectMost {
+			if keys = append(keys, key); len(keys) == maxKeysPerRound {
 				return keys, nil
 			}
 		}
@@ -121,7 +122,7 @@ func unleased(local *blob.Local) (keys []string, err error) {
 	return keys, nil
 }
 
-// ServeUnleased answers unleasedIn.
+// ServeUnleased handles the requests of unleasedIn.
 func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.first() {
 		http.Error(w, fmt.Sprintf("values stay on the nodes: this one was not started with --blob-store %s as its first", store), http.StatusConflict)
@@ -131,7 +132,7 @@ func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	writeKeys(w, keys, err)
 }
 
-// ServeLogged answers logged.
+// ServeLogged handles the requests of logged.
 func (j *Jobs) ServeLogged(w http.ResponseWriter, _ *http.Request) {
 	keys, err := j.Logged()
 	writeKeys(w, keys, err)
@@ -145,7 +146,7 @@ func writeKeys(w http.ResponseWriter, keys []string, err error) {
 	out := json.NewEncoder(w)
 	for _, key := range append(keys, endOfKeys) {
 		if out.Encode(key) != nil {
-			return // the caller is gone
+			return // the caller has disconnected
 		}
 	}
 }

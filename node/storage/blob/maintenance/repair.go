@@ -11,20 +11,22 @@ import (
 )
 
 const (
-	// repairGrace is how long the live nodes must have stayed the same before missing copies are made. A node that restarts is back by then.
+	// repairGrace is how long the set of live nodes must be stable before missing copies are made.
+	// A restarting node is back by then.
 	repairGrace = time.Minute
-	// repairEvery is how often missing copies are looked for in any case. scrubEvery is how often all blobs of this node are read; the
-	// first time is after an hour, because some nodes are restarted every day.
-	repairEvery = time.Hour
-	scrubEvery  = 24 * time.Hour
+	// repairInterval is how often a repair runs in any case. scrubInterval is how often all local
+	// blobs are read; the first scrub runs after an hour, because some nodes are restarted every
+	// day.
+	repairInterval = time.Hour
+	scrubInterval  = 24 * time.Hour
 )
 
-// Repair keeps enough undamaged copies of the blobs that this node holds, until ctx ends.
+// Repair maintains enough intact copies of the blobs that this node holds, until ctx is done.
 func (j *Jobs) Repair(ctx context.Context) {
 	var scrub sync.WaitGroup
 	defer scrub.Wait()
 	scrub.Go(func() {
-		for wait := repairEvery; clock.Pause(ctx, wait); wait = scrubEvery {
+		for wait := repairInterval; clock.Pause(ctx, wait); wait = scrubInterval {
 			if damaged, lost, err := j.Mesh.Scrub(ctx); err == nil {
 				j.Logger.Info("all blobs were read", "damaged", damaged, "lost", lost)
 			}
@@ -38,9 +40,9 @@ func (j *Jobs) Repair(ctx context.Context) {
 	for {
 		select {
 		case <-changed:
-			next.Reset(j.repairIn(grace))
-		case <-j.repairs.hurry:
-			next.Reset(j.repairIn(grace))
+			next.Reset(j.repairDelay(grace))
+		case <-j.repairs.wake:
+			next.Reset(j.repairDelay(grace))
 		case <-next.C:
 			holders, leaving := j.Holders(), j.Leavers()
 			done, err := j.Mesh.Repair(ctx, j.Missing)
@@ -49,9 +51,9 @@ func (j *Jobs) Repair(ctx context.Context) {
 			}
 			if err == nil && done.Failed == 0 {
 				j.repairs.complete(holders, leaving)
-				next.Reset(min(repairEvery, j.repairIn(repairEvery)))
+				next.Reset(min(repairInterval, j.repairDelay(repairInterval)))
 			} else {
-				next.Reset(j.repairIn(grace))
+				next.Reset(j.repairDelay(grace))
 			}
 		case <-ctx.Done():
 			return
@@ -59,25 +61,26 @@ func (j *Jobs) Repair(ctx context.Context) {
 	}
 }
 
-// hurriedRepair is the interval between repairs while a node waits to be removed.
-const hurriedRepair = 500 * time.Millisecond
+// removalRepairInterval is the interval between repairs while a node waits to be removed.
+const removalRepairInterval = 500 * time.Millisecond
 
-// repairIn is how long to wait before the next repair: the usual time, unless a node waits to be removed.
-func (j *Jobs) repairIn(usual time.Duration) time.Duration {
+// repairDelay returns the delay before the next repair: defaultDelay, unless a node is waiting to
+// be removed.
+func (j *Jobs) repairDelay(defaultDelay time.Duration) time.Duration {
 	for id, since := range j.Leavers() {
-		if !j.repairs.without(id, since) {
-			return min(usual, hurriedRepair)
+		if !j.repairs.copiedWithout(id, since) {
+			return min(defaultDelay, removalRepairInterval)
 		}
 	}
-	return usual
+	return defaultDelay
 }
 
-// repairs says how far this node is with the copies of the blobs that it holds.
+// repairs tracks this node's progress in replicating the blobs that it holds.
 type repairs struct {
-	hurry chan struct{} // capacity 1; the nodes that are being removed have changed
+	wake chan struct{} // capacity 1; signaled when the set of leaving nodes changes
 
 	mu      sync.Mutex       // guards the rest
-	holders []string         // of the last whole round; nil before the first
+	holders []string         // as of the last complete round; nil before the first
 	leaving map[string]int64 // nodes that were being removed when it began
 }
 
@@ -87,24 +90,26 @@ func (c *repairs) complete(holders []string, leaving map[string]int64) {
 	c.holders, c.leaving = holders, leaving
 }
 
-// Hurry starts the next repair at once if a node waits to be removed.
-func (j *Jobs) Hurry() {
+// RepairSoon starts the next repair promptly if a node is waiting to be removed.
+func (j *Jobs) RepairSoon() {
 	select {
-	case j.repairs.hurry <- struct{}{}:
+	case j.repairs.wake <- struct{}{}:
 	default:
 	}
 }
 
-// CopiedWithout tells whether the blobs of this node have enough copies without a node that is being removed since the given time.
-func (j *Jobs) CopiedWithout(id string, since int64) bool { return j.repairs.without(id, since) }
+// CopiedWithout reports whether this node's blobs have enough copies without node id, whose removal
+// was requested at since.
+func (j *Jobs) CopiedWithout(id string, since int64) bool { return j.repairs.copiedWithout(id, since) }
 
-func (c *repairs) without(id string, since int64) bool {
+func (c *repairs) copiedWithout(id string, since int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leaving[id] == since
 }
 
-// CopiesDue tells whether this node still has to make copies, because the live nodes have changed since its last repair.
+// CopiesDue reports whether this node still has copies to make, because the live nodes have changed
+// since its last repair.
 func (j *Jobs) CopiesDue() bool {
 	j.repairs.mu.Lock()
 	last := j.repairs.holders

@@ -53,7 +53,7 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 	named[stored], named[lost] = true, true
 	b, err := part("s3://bucket").open()
 	if err == nil {
-		err = b.Put(t.Context(), bucketName(unnamed), -1, strings.NewReader("unnamed"))
+		err = b.Put(t.Context(), objectKey(unnamed), -1, strings.NewReader("unnamed"))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -61,8 +61,8 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unnamed}, "b": {stored}}, dropped: map[string][]string{}}
 	refused := errors.New("on no node now")
 	k := &bucketSync{bucket: part("s3://bucket"), holders: h, now: time.Now,
-		named: func(context.Context) (map[string]bool, uint64, bool, error) { return named, 7, false, nil },
-		local: func(context.Context, string) (bool, error) { return true, nil },
+		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return named, 7, false, nil },
+		local:      func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			if key == lost {
 				return nil, 0, refused
@@ -70,21 +70,22 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
 		}}
 	did, err := k.round(t.Context())
-	if did != (moved{copied: 1, dropped: 2}) || !errors.Is(err, refused) {
+	if did != (syncStats{copied: 1, dropped: 2}) || !errors.Is(err, refused) {
 		t.Errorf("%+v %v", did, err)
 	}
 	if got := fmt.Sprint(h.dropped); got != fmt.Sprint(map[string][]string{"a": {stored}, "b": {stored}}) {
 		t.Error(got)
 	}
 
-	// It has gone from the bucket behind the keeper's back: nothing is dropped, and the next round brings it back.
-	if _, err := store.DeleteObject("bucket", "C/"+bucketName(stored)); err != nil {
+	// It has gone from the bucket behind the keeper's back: nothing is dropped, and the next round
+	// brings it back.
+	if _, err := store.DeleteObject("bucket", "C/"+objectKey(stored)); err != nil {
 		t.Fatal(err)
 	}
-	if did, _ := k.round(t.Context()); did != (moved{}) {
+	if did, _ := k.round(t.Context()); did != (syncStats{}) {
 		t.Errorf("%+v", did)
 	}
-	if did, _ := k.round(t.Context()); did != (moved{copied: 1, dropped: 2}) {
+	if did, _ := k.round(t.Context()); did != (syncStats{copied: 1, dropped: 2}) {
 		t.Errorf("%+v", did)
 	}
 	h.err = errors.New("a node reads from elsewhere")
@@ -101,7 +102,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	for key, text := range map[string]string{whole: "whole", damaged: "damagex"} {
 		b, err := part("s3://bucket/old").open()
 		if err == nil {
-			err = b.Put(t.Context(), bucketName(key), -1, strings.NewReader(text))
+			err = b.Put(t.Context(), objectKey(key), -1, strings.NewReader(text))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -109,20 +110,20 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	}
 	old, fresh, none := part("s3://bucket/old"), part("s3://bucket/new"), part("s3://nowhere")
 	k := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
-		named: func(context.Context) (map[string]bool, uint64, bool, error) {
+		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return map[string]bool{whole: true, damaged: true, elsewhere: true}, 7, true, nil
 		},
 		local: func(context.Context, string) (bool, error) { return false, nil },
-		through: func(_ context.Context, key string) (io.ReadCloser, error) {
+		openRemote: func(_ context.Context, key string) (io.ReadCloser, error) {
 			if key == elsewhere {
 				return io.NopCloser(strings.NewReader("elsewhere")), nil
 			}
 			return nil, blob.ErrNotFound
 		}}
-	if did, err := k.round(t.Context()); did != (moved{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
+	if did, err := k.round(t.Context()); did != (syncStats{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
 		t.Errorf("%+v %v", did, err)
 	}
-	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+bucketName(whole)) || !slices.Contains(got, "new/C/"+bucketName(elsewhere)) || slices.Contains(got, "new/C/"+bucketName(damaged)) {
+	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(whole)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(damaged)) {
 		t.Errorf("%q", got)
 	}
 	both := &Buckets{stores: []*bucketPart{fresh, old}}
@@ -142,7 +143,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	if _, err := both.Get(t.Context(), missing); !errors.Is(err, blob.ErrNotFound) {
 		t.Error(err)
 	}
-	if _, err := (&Buckets{stores: []*bucketPart{fresh}, archive: &bucketPart{place: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
+	if _, err := (&Buckets{stores: []*bucketPart{fresh}, archive: &bucketPart{location: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("a place that cannot be asked was taken for one that has nothing: %v", err)
 	}
 	r, err := (&Buckets{stores: []*bucketPart{none, old}}).Get(t.Context(), whole)
@@ -161,14 +162,14 @@ func TestBucketsHoldAnySize(t *testing.T) {
 		for _, here := range []bool{true, false} {
 			p := part(fmt.Sprintf("s3://bucket/%t", here))
 			k := &bucketSync{bucket: p, now: time.Now,
-				named: func(context.Context) (map[string]bool, uint64, bool, error) {
+				referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 					return map[string]bool{key: true}, 7, true, nil
 				},
 				local: func(context.Context, string) (bool, error) { return here, nil },
 				open: func(context.Context, string) (io.ReadCloser, int64, error) {
 					return io.NopCloser(bytes.NewReader(content)), int64(size), nil
 				},
-				through: func(context.Context, string) (io.ReadCloser, error) {
+				openRemote: func(context.Context, string) (io.ReadCloser, error) {
 					return io.NopCloser(bytes.NewReader(content)), nil
 				}}
 			if did, err := k.round(t.Context()); did.copied != 1 || err != nil {
@@ -187,11 +188,12 @@ func TestBucketsHoldAnySize(t *testing.T) {
 	}
 }
 
-// All requests for a place share one client, and so its connections. A node that comes to belong to another mesh gets another one.
+// All requests for a place share one client, and so its connections. A node that comes to belong to
+// another mesh gets another one.
 func TestAPlaceIsOpenedOnce(t *testing.T) {
 	s3test.New(t)
 	cluster := "C"
-	p := &bucketPart{place: "s3://bucket", cluster: func() string { return cluster }}
+	p := &bucketPart{location: "s3://bucket", cluster: func() string { return cluster }}
 	first, err := p.open()
 	if err != nil {
 		t.Fatal(err)

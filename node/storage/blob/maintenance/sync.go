@@ -16,40 +16,45 @@ import (
 )
 
 const (
-	// syncEvery is how often the leader looks for blobs that are not in the bucket yet. A new leader begins after firstSync:
-	// a wrong setting shows at once.
-	syncEvery = 5 * time.Minute
-	firstSync = 10 * time.Second
-	// listEvery is how often it lists the bucket, and removes blobs that are older than removeAge and that nothing refers to.
-	listEvery = 6 * time.Hour
-	removeAge = 24 * time.Hour
-	// actWithin is how soon after reading the state the sync must act on it: see bucketSync.
-	actWithin = 10 * time.Minute
-	// maxFailed is how many blobs may fail to be copied before the round ends.
+	// syncInterval is how often the leader checks for blobs that are not in the bucket yet. A new
+	// leader starts after firstSyncDelay, so that a misconfiguration shows up quickly.
+	syncInterval   = 5 * time.Minute
+	firstSyncDelay = 10 * time.Second
+	// listInterval is how often the leader lists the bucket and removes unreferenced blobs that are
+	// older than removeAge.
+	listInterval = 6 * time.Hour
+	removeAge    = 24 * time.Hour
+	// maxStateAge is how soon after reading the state the sync must act on it. See bucketSync.
+	maxStateAge = 10 * time.Minute
+	// maxFailed is the number of failed copies that ends a round.
 	maxFailed = 3
-	// lookAtOnce is how many blobs are looked for in the bucket at once, before the nodes drop theirs.
-	lookAtOnce = 16
+	// bucketCheckConcurrency is how many blobs are checked in the bucket concurrently before the
+	// nodes drop their copies.
+	bucketCheckConcurrency = 16
 )
 
-// bucketSync copies all blobs that the mesh refers to into one bucket. If the bucket is a store, the nodes then drop their copies; if it
-// is the archive (holders is nil), they keep them.
+// bucketSync copies all blobs that the mesh references to one bucket. If the bucket is a store, the
+// nodes then drop their copies; if it is the archive (holders is nil), they keep them.
 //
-// Nodes drop a blob only if its lease is over, something refers to it, and it was just seen in the bucket. The bucket loses a blob only if
-// nothing refers to it. The danger is a leader that is deposed between reading the state and removing a blob from the bucket: meanwhile the
-// blob is written again, and the next leader sees the old copy in the bucket and has the nodes drop theirs. This cannot happen. The old leader
-// acts within ten minutes of reading a state without a reference. A row that refers to the blob follows that state, and is proposed within
-// the first half of the writer's two-hour lease. So the lease lasts for at least another hour, and when the next leader looks into the
-// bucket after it, the old leader's removal is long over.
+// Nodes drop a blob only if its lease has expired, it is referenced, and it was just seen in the
+// bucket. A blob is removed from the bucket only if it is unreferenced. The hazard is a leader that
+// is deposed between reading the state and removing a blob from the bucket: meanwhile the blob is
+// written again, and the next leader sees the old copy in the bucket and makes the nodes drop
+// theirs. This cannot happen. The old leader acts within ten minutes of reading a state without a
+// reference. A row that references the blob follows that state, and is proposed within the first
+// half of the writer's two-hour lease. So the lease lasts for at least another hour, and when the
+// next leader checks the bucket after it expires, the old leader's removal has long finished.
 type bucketSync struct {
 	bucket *bucketPart
 	others []*bucketPart // other buckets that may have a blob that no node has
-	// named returns the keys of all blobs that something refers to. whole is false if the logs of a node are missing.
-	named   func(ctx context.Context) (named map[string]bool, index uint64, whole bool, err error)
-	local   func(ctx context.Context, key string) (bool, error) // whether this node has a blob
-	open    func(ctx context.Context, key string) (io.ReadCloser, int64, error)
-	through func(ctx context.Context, key string) (io.ReadCloser, error) // from another node
-	holders storeHolders                                                 // nil for an archive
-	now     func() time.Time
+	// referenced returns the keys of all referenced blobs. whole is false if the logs of a node are
+	// missing.
+	referenced func(ctx context.Context) (named map[string]bool, index uint64, whole bool, err error)
+	local      func(ctx context.Context, key string) (bool, error) // reports whether this node has a blob
+	open       func(ctx context.Context, key string) (io.ReadCloser, int64, error)
+	openRemote func(ctx context.Context, key string) (io.ReadCloser, error) // from another node
+	holders    storeHolders                                                 // nil for an archive
+	now        func() time.Time
 
 	known  map[string]bool // the blobs in the bucket; nil until it was listed
 	listed time.Time
@@ -57,45 +62,47 @@ type bucketSync struct {
 
 // storeHolders sends the requests of a sync to the nodes.
 type storeHolders interface {
-	// Droppable lists by node the blobs that are not leased. It fails if a node is away, or does not read from this store.
+	// Droppable returns the unleased blobs by node. It fails if a node is away or does not read
+	// from this store.
 	Droppable(ctx context.Context, store string) (map[string][]string, error)
-	// collect makes a node remove blobs that are still not leased. It returns how many were removed.
+	// collect makes a node remove blobs that are still not leased. It returns how many were
+	// removed.
 	collect(ctx context.Context, node string, c Collection) (int, error)
 }
 
-// moved counts what a round did.
-type moved struct{ copied, removed, dropped int }
+// syncStats counts the actions of one round.
+type syncStats struct{ copied, removed, dropped int }
 
-// round copies the missing blobs, and makes the nodes drop those that a store has. Every six hours, it removes blobs from the bucket to which nothing
-// refers.
-func (k *bucketSync) round(ctx context.Context) (did moved, err error) {
+// round copies the missing blobs, and makes the nodes drop those that a store has. Every six hours,
+// it also removes unreferenced blobs from the bucket.
+func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 	b, err := k.bucket.open()
 	if err != nil {
-		return did, err
+		return stats, err
 	}
-	if k.known == nil || k.now().Sub(k.listed) >= listEvery {
+	if k.known == nil || k.now().Sub(k.listed) >= listInterval {
 		old, err := k.list(ctx, b)
 		if err != nil {
 			k.known = nil
-			return did, err
+			return stats, err
 		}
-		if did.removed, err = k.remove(ctx, b, old); err != nil {
-			return did, err
+		if stats.removed, err = k.remove(ctx, b, old); err != nil {
+			return stats, err
 		}
 	}
-	named, _, _, err := k.named(ctx)
+	named, _, _, err := k.referenced(ctx)
 	if err != nil {
-		return did, err
+		return stats, err
 	}
-	if did.copied, err = k.copyAll(ctx, b, named); k.holders == nil {
-		return did, err
+	if stats.copied, err = k.copyAll(ctx, b, named); k.holders == nil {
+		return stats, err
 	}
 	var failed error
-	did.dropped, failed = k.drop(ctx, b)
-	return did, errors.Join(err, failed)
+	stats.dropped, failed = k.drop(ctx, b)
+	return stats, errors.Join(err, failed)
 }
 
-// copyAll copies the missing blobs. It goes on after a failure, and gives up after three.
+// copyAll copies the missing blobs. It continues after a failure, and gives up after three.
 func (k *bucketSync) copyAll(ctx context.Context, b *s3.Bucket, named map[string]bool) (copied int, err error) {
 	var failed []error
 	for key := range named {
@@ -114,7 +121,7 @@ func (k *bucketSync) copyAll(ctx context.Context, b *s3.Bucket, named map[string
 	return copied, errors.Join(failed...)
 }
 
-// list reads which blobs are in the bucket. It returns those that are old enough to be removed.
+// list records which blobs are in the bucket, and returns those that are old enough to be removed.
 func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err error) {
 	k.known = map[string]bool{}
 	for o, err := range b.Keys(ctx) {
@@ -122,7 +129,7 @@ func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err 
 			return nil, err
 		}
 		key := strings.ReplaceAll(o.Key, "/", "")
-		if blob.CheckKey(key) != nil || bucketName(key) != o.Key {
+		if blob.CheckKey(key) != nil || objectKey(key) != o.Key {
 			continue // not a blob
 		}
 		k.known[key] = true
@@ -134,11 +141,11 @@ func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err 
 	return old, nil
 }
 
-// remove removes those to which nothing refers.
+// remove removes the unreferenced blobs among old from the bucket.
 func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (removed int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, actWithin)
+	ctx, cancel := context.WithTimeout(ctx, maxStateAge)
 	defer cancel()
-	named, _, whole, err := k.named(ctx)
+	named, _, whole, err := k.referenced(ctx)
 	if err != nil || !whole {
 		return 0, err
 	}
@@ -146,8 +153,8 @@ func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (re
 		if named[key] {
 			continue
 		}
-		delete(k.known, key) // even if the request fails: it may have been carried out
-		if err := b.Remove(ctx, bucketName(key)); err != nil {
+		delete(k.known, key) // even if the request fails, because it may have taken effect
+		if err := b.Remove(ctx, objectKey(key)); err != nil {
 			return removed, err
 		}
 		removed++
@@ -155,7 +162,8 @@ func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (re
 	return removed, nil
 }
 
-// copy copies a blob into the bucket: from this node, otherwise from another one, otherwise from another bucket.
+// copy copies a blob to the bucket from this node, falling back to another node and then to another
+// bucket.
 func (k *bucketSync) copy(ctx context.Context, b *s3.Bucket, key string) error {
 	here, err := k.local(ctx, key)
 	if err != nil {
@@ -167,40 +175,41 @@ func (k *bucketSync) copy(ctx context.Context, b *s3.Bucket, key string) error {
 			return err
 		}
 		defer r.Close()
-		return b.Put(ctx, bucketName(key), size, r)
+		return b.Put(ctx, objectKey(key), size, r)
 	}
-	r, err := k.through(ctx, key)
+	r, err := k.openRemote(ctx, key)
 	if err != nil {
-		beyond, errBeyond := getFrom(ctx, k.others, key)
-		if errBeyond != nil {
-			return errors.Join(err, errBeyond)
+		external, externalErr := getFrom(ctx, k.others, key)
+		if externalErr != nil {
+			return errors.Join(err, externalErr)
 		}
-		r = beyond
+		r = external
 	}
 	defer r.Close()
-	return b.Put(ctx, bucketName(key), -1, blob.Checked(key, r))
+	return b.Put(ctx, objectKey(key), -1, blob.Checked(key, r))
 }
 
-// drop makes the nodes remove blobs that the bucket has, and that were neither written nor read lately.
+// drop makes the nodes remove blobs that are in the bucket and were neither written nor read
+// recently.
 func (k *bucketSync) drop(ctx context.Context, b *s3.Bucket) (dropped int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, actWithin)
+	ctx, cancel := context.WithTimeout(ctx, maxStateAge)
 	defer cancel()
-	perNode, err := k.holders.Droppable(ctx, k.bucket.place)
+	perNode, err := k.holders.Droppable(ctx, k.bucket.location)
 	if err != nil {
 		return 0, err
 	}
-	named, index, _, err := k.named(ctx)
+	named, index, _, err := k.referenced(ctx)
 	if err != nil {
 		return 0, err
 	}
-	there, err := k.there(ctx, b, perNode, named)
+	stored, err := k.checkStored(ctx, b, perNode, named)
 	if err != nil {
 		return 0, err
 	}
 	for node, keys := range perNode {
-		keys = slices.DeleteFunc(keys, func(key string) bool { return !there[key] })
-		for some := range slices.Chunk(keys, AtOnce) {
-			n, err := k.holders.collect(ctx, node, Collection{index, some})
+		keys = slices.DeleteFunc(keys, func(key string) bool { return !stored[key] })
+		for batch := range slices.Chunk(keys, BatchSize) {
+			n, err := k.holders.collect(ctx, node, Collection{index, batch})
 			if dropped += n; err != nil {
 				return dropped, err
 			}
@@ -209,45 +218,46 @@ func (k *bucketSync) drop(ctx context.Context, b *s3.Bucket) (dropped int, err e
 	return dropped, nil
 }
 
-// there checks which blobs of the nodes the bucket has, of those that something refers to. The next round copies the others.
-func (k *bucketSync) there(ctx context.Context, b *s3.Bucket, perNode map[string][]string, named map[string]bool) (map[string]bool, error) {
+// checkStored returns which of the nodes' referenced blobs are in the bucket. The next round copies
+// the others.
+func (k *bucketSync) checkStored(ctx context.Context, b *s3.Bucket, perNode map[string][]string, named map[string]bool) (map[string]bool, error) {
 	ask := map[string]bool{}
 	for _, keys := range perNode {
 		for _, key := range keys {
-			if named[key] && len(ask) < collectMost {
+			if named[key] && len(ask) < maxKeysPerRound {
 				ask[key] = true
 			}
 		}
 	}
 	var (
-		mu    sync.Mutex // guards the next two
-		there = map[string]bool{}
-		first error
-		wg    sync.WaitGroup
-		slots = make(chan struct{}, lookAtOnce)
+		mu     sync.Mutex // guards the next two
+		stored = map[string]bool{}
+		first  error
+		wg     sync.WaitGroup
+		slots  = make(chan struct{}, bucketCheckConcurrency)
 	)
 	for key := range ask {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			has, err := b.Has(ctx, bucketName(key))
+			has, err := b.Has(ctx, objectKey(key))
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err != nil:
 				first = cmp.Or(first, err)
 			case has:
-				there[key] = true
+				stored[key] = true
 			default:
 				delete(k.known, key)
 			}
 		})
 	}
 	wg.Wait()
-	return there, first
+	return stored, first
 }
 
-// Sync copies blobs into the first store and into the archive until ctx ends. The leader does it.
+// Sync copies blobs to the first store and to the archive until ctx is done. It runs on the leader.
 func (j *Jobs) Sync(ctx context.Context) {
 	if j.Buckets == nil {
 		return
@@ -265,20 +275,21 @@ func (j *Jobs) Sync(ctx context.Context) {
 // syncBucket syncs one bucket. holders is nil for an archive.
 func (j *Jobs) syncBucket(ctx context.Context, bucket *bucketPart, holders storeHolders) {
 	others := slices.DeleteFunc(j.Buckets.all(), func(p *bucketPart) bool { return p == bucket })
-	k := &bucketSync{bucket: bucket, others: others, named: j.named, local: j.Local.Has, open: j.Mesh.Open, through: j.Mesh.Through, holders: holders, now: time.Now}
-	for wait := firstSync; clock.Pause(ctx, cmp.Or(j.SyncEvery, wait)); wait = syncEvery {
-		did, err := k.round(ctx)
+	k := &bucketSync{bucket: bucket, others: others, referenced: j.allReferenced, local: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
+	for wait := firstSyncDelay; clock.Pause(ctx, cmp.Or(j.SyncEvery, wait)); wait = syncInterval {
+		stats, err := k.round(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
-			j.Logger.Warn("blobs could not all be synced with a bucket", "bucket", bucket.place, "copied", did.copied, "removed", did.removed, "dropped", did.dropped, "error", err)
-		case did != moved{}:
-			j.Logger.Info("blobs were synced with a bucket", "bucket", bucket.place, "copied", did.copied, "removed", did.removed, "dropped", did.dropped)
+			j.Logger.Warn("blobs could not all be synced with a bucket", "bucket", bucket.location, "copied", stats.copied, "removed", stats.removed, "dropped", stats.dropped, "error", err)
+		case stats != syncStats{}:
+			j.Logger.Info("blobs were synced with a bucket", "bucket", bucket.location, "copied", stats.copied, "removed", stats.removed, "dropped", stats.dropped)
 		}
 	}
 }
 
-// named returns the keys of all blobs that the state or the logs of the nodes refer to. whole is false while a node is away.
-func (j *Jobs) named(ctx context.Context) (named map[string]bool, index uint64, whole bool, err error) {
+// allReferenced returns the keys of all blobs referenced by the state or by the nodes' logs. whole
+// is false while a node is away.
+func (j *Jobs) allReferenced(ctx context.Context) (named map[string]bool, index uint64, whole bool, err error) {
 	nodes, whole := j.Present()
 	view, err := j.Read(ctx)
 	if err != nil {
@@ -287,7 +298,7 @@ func (j *Jobs) named(ctx context.Context) (named map[string]bool, index uint64, 
 	if !whole {
 		nodes = nil
 	}
-	named, err = j.Named(ctx, view, nodes)
+	named, err = j.Referenced(ctx, view, nodes)
 	return named, view.Index(), whole, err
 }
 

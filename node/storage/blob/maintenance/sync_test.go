@@ -15,10 +15,11 @@ import (
 )
 
 func part(place string) *bucketPart {
-	return &bucketPart{place: place, cluster: func() string { return "C" }}
+	return &bucketPart{location: place, cluster: func() string { return "C" }}
 }
 
-// What is named comes into the archive once; what is not goes when it is old; what is of others stays.
+// What is named comes into the archive once; what is not goes when it is old; what is of others
+// stays.
 func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	store := s3test.New(t)
 	content, named := map[string]string{}, map[string]bool{}
@@ -29,8 +30,8 @@ func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	opened := 0
 	whole := true
 	a := &bucketSync{bucket: part("s3://bucket/some/where/"), now: time.Now,
-		named: func(context.Context) (map[string]bool, uint64, bool, error) { return maps.Clone(named), 7, whole, nil },
-		local: func(context.Context, string) (bool, error) { return true, nil },
+		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return maps.Clone(named), 7, whole, nil },
+		local:      func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			opened++
 			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
@@ -38,7 +39,7 @@ func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	round := func(copied, removed int) {
 		t.Helper()
 		did, err := a.round(t.Context())
-		if did != (moved{copied: copied, removed: removed}) || err != nil {
+		if did != (syncStats{copied: copied, removed: removed}) || err != nil {
 			t.Errorf("%+v, %v; want %d copied and %d removed", did, err, copied, removed)
 		}
 	}
@@ -64,7 +65,7 @@ func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	round(0, 0) // the logs of a node may name it
 	a.known, whole = nil, true
 	round(0, 1)
-	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+bucketName(gone)) {
+	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(gone)) {
 		t.Errorf("%q", got)
 	}
 	named[gone] = true

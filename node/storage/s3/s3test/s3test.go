@@ -9,7 +9,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 )
 
-// New serves a bucket with the name "bucket", to which the environment of this process then leads.
+// New serves a bucket named "bucket", and points this process's environment at it.
 func New(t *testing.T) *s3mem.Backend {
 	t.Helper()
 	store := s3mem.New()
@@ -20,7 +20,7 @@ func New(t *testing.T) *s3mem.Backend {
 	return store
 }
 
-// Serve serves a store, to which the environment of this process then leads.
+// Serve serves store, and points this process's environment at it.
 func Serve(t *testing.T, store *s3mem.Backend) *httptest.Server {
 	t.Helper()
 	srv := httptest.NewServer(gofakes3.New(store).Server())
@@ -31,7 +31,7 @@ func Serve(t *testing.T, store *s3mem.Backend) *httptest.Server {
 	return srv
 }
 
-// Objects are the names of what is in the bucket.
+// Objects returns the keys of the objects in the bucket.
 func Objects(t *testing.T, store *s3mem.Backend) (names []string) {
 	t.Helper()
 	list, err := store.ListBucket("bucket", nil, gofakes3.ListBucketPage{})
