@@ -295,7 +295,7 @@ func (p *Pool) warnOnce(method string, err error) {
 	}
 }
 
-// isFirstRun reports whether this is the first call with name.
+// firstTime reports whether this is the first call with name.
 func (p *Pool) firstTime(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -95,7 +95,7 @@ var kinds = []struct {
 	{68, "pause_trigger", func() Request { return &PauseTrigger{} }},           // triggers.go
 	{69, "forget_trigger", func() Request { return &ForgetTrigger{} }},         // triggers.go
 	{70, "note_trouble", func() Request { return &NotePollError{} }},           // triggers.go
-	{71, "note_found", func() Request { return &NoteFound{} }},                 // arrivals.go
+	{71, "note_found", func() Request { return &NoteFound{} }},                 // triggerevents.go
 	{76, "set_calendar", func() Request { return &SetCalendar{} }},             // calendars.go
 	{77, "delete_calendar", func() Request { return &DeleteCalendar{} }},       // calendars.go
 	{80, "add_webhook", func() Request { return &AddWebhook{} }},               // webhooks.go
