@@ -82,7 +82,7 @@ var frames = map[string]frame{
 	"stream_unsubscribe": {handle: onStreamLeave},
 }
 
-// parse decodes params. Its error is a parse_error forevery method.
+// parse decodes params. Its error is a parse_error for every method.
 func parse(params json.RawMessage, into any) error {
 	if err := json.Unmarshal(params, into); err != nil {
 		return &RequestError{Code: "parse_error", Message: err.Error()}

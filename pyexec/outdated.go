@@ -37,7 +37,7 @@ func (f *discoveredModule) readSources() (all []importedFile) {
 
 // Outdated returns a source file that has changed since the served code of a module was imported,
 // or "" if there is none. Only the pool's own modules can be outdated, not deployed code. It is
-// called forevery submission, so it reads a file only if its modification time has changed.
+// called for every submission, so it reads a file only if its modification time has changed.
 func (p *Pool) Outdated(module string) string {
 	p.mu.Lock()
 	code := p.code.good[p.code.byModule[module]]

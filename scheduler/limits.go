@@ -273,7 +273,7 @@ func (b *batch) release() {
 	}
 }
 
-// SetLimit sets the concurrency limit for a name, overriding what targets declare.
+// SetLimit sets the concurrency or rate limit for a name, overriding what targets declare.
 type SetLimit struct {
 	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID, Workspace string

@@ -50,8 +50,6 @@ func (o *assetsInspectOptions) run(ctx context.Context, a *app, args []string) e
 	return a.table(rows)
 }
 
-// filesText formats a file count for display.
-
 // readAsset fetches an asset and returns it with the paths in it that match the pattern.
 func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Document[client.Asset], paths []string, err error) {
 	c, err := a.client()

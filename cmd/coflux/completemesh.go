@@ -148,7 +148,7 @@ func readInputs(ctx context.Context, _ *completer, from *client.Client, workspac
 	return found
 }
 
-// readManifests calls each forevery module and its workflows, in sorted order, and concatenates
+// readManifests calls each for every module and its workflows, in sorted order, and concatenates
 // the results.
 func readManifests(ctx context.Context, from *client.Client, workspace string, each func(module string, workflows []candidate) []candidate) (found []candidate) {
 	doc, err := from.Manifests(ctx, workspace)

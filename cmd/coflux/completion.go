@@ -41,8 +41,8 @@ func printCompletionScript(_ context.Context, a *app, args []string) error {
 // completionTimeout is how long a shell waits for candidates from the mesh.
 const completionTimeout = 250 * time.Millisecond
 
-// printCompletions prints what fits at the end of a command line: a text and its meaning a line.
-// The last word is the one that is being typed, and may be empty.
+// printCompletions prints the completions for a command line, one candidate and description per
+// line. The last word is the one that is being typed, and may be empty.
 func printCompletions(ctx context.Context, a *app, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()

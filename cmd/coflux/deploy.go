@@ -218,7 +218,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 	return d.Deploy(ctx, p)
 }
 
-// SeenVersions loads the versions that this user has seen, which are stored next to the logins.
+// seenVersions loads the versions that this user has seen, which are stored next to the logins.
 func (a *app) seenVersions() deploy.SeenVersions {
 	file := a.contextsFile()
 	if file != "" {

@@ -94,7 +94,7 @@ func compareLines(a, b client.LogEntry) int {
 	return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(a.ExecutionID, b.ExecutionID))
 }
 
-// read calls f forevery existing line, in timestamp order.
+// read calls f for every existing line, in timestamp order.
 func (t *logTree) read(ctx context.Context, f func([]client.LogEntry) error) error {
 	var next byTime
 	for _, r := range t.runs {

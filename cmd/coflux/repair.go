@@ -126,8 +126,8 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 	return texts, nil
 }
 
-// wasString reports whether a step was called with a text at a position. What earlier repairs have
-// put there does not count: it may have been a slip.
+// wasString reports whether a step was called with a string at a position. It ignores what earlier
+// repairs have put there, which may have been a mistake.
 func wasString(s *client.Step, position int) bool {
 	latest, _ := s.Latest()
 	for attempt := 2; attempt <= latest; attempt++ {
@@ -251,8 +251,8 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 	}
 }
 
-// rootCause is the call of a failed step whose failure it has passed on, nil if it has failed by
-// itself. Of several calls with that error, it is the one that the traceback names. It is not
+// rootCause returns the call whose failure s propagated, or nil if s itself failed.
+// Of several calls with that error, it is the one that the traceback names. It is not
 // certain if the traceback names none of them.
 func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
 	own := runview.Failure(s).Error

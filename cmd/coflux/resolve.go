@@ -146,7 +146,7 @@ func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace,
 	return e, e.resolveStep(&doc.Value)
 }
 
-// resolveRunOrStep is executionOf for commands that do not accept an attempt.
+// resolveRunOrStep is resolveExecution for commands that do not accept an attempt.
 func (a *app) resolveRunOrStep(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
 	e, err := a.resolveExecution(ctx, c, workspace, word)
 	if err == nil && e.attempt != 0 {

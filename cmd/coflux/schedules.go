@@ -73,7 +73,7 @@ func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedul
 	if s.Module == crontab.ShellModule {
 		arguments = arguments[:min(1, len(arguments))]
 	}
-	if s.Each != nil { // whenText covers them
+	if s.Each != nil { // the timing column shows them
 		arguments = nil
 	}
 	for _, value := range arguments {

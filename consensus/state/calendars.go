@@ -24,7 +24,7 @@ type Calendar struct {
 
 // CalendarDay is a day off or a working day that overrides the weekend and the country's holidays.
 type CalendarDay struct {
-	// Date is 2027-12-24, or 12-24 forevery year.
+	// Date is 2027-12-24, or 12-24 for every year.
 	Date    string `codec:"d"`
 	Name    string `codec:"n,omitempty"`
 	Working bool   `codec:"w,omitempty"`

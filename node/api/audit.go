@@ -26,7 +26,7 @@ var unaudited = map[string]bool{
 // backup exports all data, and the third route completes a login with a provider.
 var audited = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, "GET /login/done": true}
 
-// denials lists the error codes that are audited forevery request, because they mean that access
+// denials lists the error codes that are audited for every request, because they mean that access
 // was denied.
 var denials = map[string]bool{
 	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,

@@ -125,8 +125,7 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string,
 	defer done()
 	wait, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	defer cancel()
-	// What found reads besides may take longer than the wait: a run may have to be read from its
-	// archive.
+	// The reads in found may outlast the wait, because a run may have to be read from the archive.
 	v, _, err := s.waitUntil(wait, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
 	if err != nil {
 		return nil, err

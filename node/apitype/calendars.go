@@ -17,7 +17,7 @@ type Calendar struct {
 
 // CalendarDay is a free day or a working day.
 type CalendarDay struct {
-	Date    string `json:"date"` // in a request also 12-24, forevery year
+	Date    string `json:"date"` // in a request also 12-24, for every year
 	Name    string `json:"name,omitempty"`
 	Working bool   `json:"working,omitempty"` // people work on it; otherwise it is free
 	From    string `json:"from,omitempty"`    // in an answer: hand, the name of a file or the code of the country

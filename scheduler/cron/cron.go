@@ -142,6 +142,7 @@ func (t *Timetable) Local(at int64) string {
 func (t *Timetable) Text(at int64) string { return time.UnixMilli(at).In(t.loc).Format(time.RFC3339) }
 
 // Following returns the first due time after the given time whose local time is later than local.
+// local is ignored unless the times are fixed.
 func (t *Timetable) Following(after int64, local string) int64 {
 	for {
 		at := t.Next(after)

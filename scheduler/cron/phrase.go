@@ -13,7 +13,7 @@ import (
 
 // phrase is a day that is counted in working days, such as "first working day after the 15th".
 type phrase struct {
-	// nth is the ordinal of the working day, or 0 forevery one. step is 1 when counting forwards
+	// nth is the ordinal of the working day, or 0 for every one. step is 1 when counting forwards
 	// and -1 when counting backwards.
 	nth, step int
 	// months is the length of the period in which days are counted, or 0 for a week.

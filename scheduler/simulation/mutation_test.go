@@ -49,7 +49,7 @@ var mutations = []mutation.Bug{
 	{"cancellation reaches strangers", "", "scheduler/sweeps.go", "!covered(&d.View, e, all, seen)", "!covered(&d.View, e, all, seen) && false"},
 	{"cancellation misses later steps", "", "scheduler/sweeps.go", "d.RunExecutions(subject.Run, s.NextStep)", "d.RunExecutions(subject.Run, s.NextStep+1)"},
 	{"a sweep forgets where it was", "", "scheduler/sweeps.go", "rest.NextStep = e.Step", "rest.NextStep = e.Step + 1"},
-	{"a result after the cancellation counts", "", "scheduler/results.go", "if err != nil {", "if false {\n\t\t// Cancelled"},
+	{"a result after the cancellation counts", "", "scheduler/results.go", "if err != nil {\n\t\t// An ancestor", "if false {\n\t\t// An ancestor"},
 	{"slots are not counted", "", "scheduler/placement.go", "p.taken(m)", ""},
 	{"roots come before children", "", "consensus/state/executions.go", "turn += NewRunsWait", "turn -= NewRunsWait"},
 	{"targets are ignored", "", "scheduler/placement.go", "a.free() && a.soft.Serves[c.Untagged()]", "a.free()"},

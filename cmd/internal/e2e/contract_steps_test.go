@@ -342,7 +342,7 @@ var (
 	namedID = regexp.MustCompile(`^\{\w+\}[\w:/]*$`)
 )
 
-// flatten adds a fact for a JSON value at path, and foreverything in it.
+// flatten adds a fact for a JSON value at path, and for everything in it.
 func flatten(facts contract.Facts, path, field string, value any, exact bool) {
 	if racyField.MatchString(field) {
 		return

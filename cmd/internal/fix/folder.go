@@ -60,7 +60,7 @@ type Folder struct {
 	Workspace string `json:"workspace"`
 	Python    string `json:"python"`
 	HashSeed  int64  `json:"hashSeed,omitempty"` // the PYTHONHASHSEED of the mesh; 0 if unknown
-	// Code is the project directory, and Path is its module search path. Both are relative to dir
+	// Code is the project directory, and Path is its module search path. Both are relative to Dir
 	// if the code was fetched.
 	Code string   `json:"code"`
 	Path []string `json:"path"`

@@ -10,7 +10,7 @@ type Kind int
 
 // The kinds of days.
 const (
-	General    Kind = iota // a holiday foreverybody, unless marked otherwise
+	General    Kind = iota // a holiday for everybody, unless marked otherwise
 	Regional               // a holiday in some regions only
 	Observance             // a day on which people work, such as Valentine's Day
 )

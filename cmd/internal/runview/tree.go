@@ -128,7 +128,7 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	return l
 }
 
-// details renders where an execution ran, how long it took and its status. suspended is set if the
+// facts renders where an execution ran, how long it took and its status. suspended is set if the
 // previous attempt was suspended.
 func (t *tree) facts(e *client.Execution, suspended bool) term.Line {
 	var l term.Line

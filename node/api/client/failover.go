@@ -89,7 +89,7 @@ func elsewhere(ctx context.Context, err error) bool {
 	if errors.As(err, &refused) {
 		switch refused.Status {
 		case http.StatusServiceUnavailable:
-			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // which are the same forevery node
+			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // which are the same for every node
 		case http.StatusBadGateway, http.StatusGatewayTimeout, http.StatusInsufficientStorage, http.StatusMisdirectedRequest:
 			return true
 		}

@@ -53,7 +53,7 @@ func Version(r *http.Request) string {
 }
 
 // Check returns an error if a request requires fields that are not in the table, and sets the
-// headers of the response. A node calls it forevery request before it acts.
+// headers of the response. A node calls it for every request before it acts.
 func (t Table) Check(response http.Header, r *http.Request) *Error {
 	response.Set(checksHeader, "true")
 	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requires)

@@ -23,7 +23,7 @@ type Field struct {
 	// Ignorable means that no harm is done if a node ignores the field.
 	Ignorable bool
 	// Probe is a POST route that a node which cannot check requests has exactly if it supports the
-	// field. It is empty forevery field that is newer than this package.
+	// field. It is empty for every field that is newer than this package.
 	Probe string
 }
 

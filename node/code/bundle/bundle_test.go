@@ -120,7 +120,7 @@ func TestABundleComesBackAsItWas(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(to, "folder", "a.py")); err != nil || string(text) != "a" {
 		t.Errorf("through a link: %q %v", text, err)
 	}
-	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // forevery user
+	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // for every user
 		if info, err := os.Stat(filepath.Join(to, name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s: %v %v, want %v", name, info.Mode(), err, want)
 		}

@@ -64,7 +64,7 @@ func trimErrorPrefix(err error) error {
 	return errors.New(strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 }
 
-// Steps returns the worst-case cost of matching text: every instruction forevery byte. A CPU runs
+// Steps returns the worst-case cost of matching text: every instruction for every byte. A CPU runs
 // several hundred million steps per second.
 func (p *Pattern) Steps(text string) int64 { return int64(p.size) * int64(len(text)) }
 

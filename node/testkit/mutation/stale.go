@@ -32,7 +32,7 @@ that a test still catches it:
 }
 
 // CheckSource fails for each bug whose text does not occur exactly once in its file, or that names
-// a test that does not exist. It only reads files, so it is fast enough forevery test run.
+// a test that does not exist. It only reads files, so it is fast enough for every test run.
 func (s Suite) CheckSource(t testing.TB) {
 	root := repoRoot(t)
 	tests := s.testNames(t, root)

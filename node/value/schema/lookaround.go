@@ -10,7 +10,7 @@ import (
 )
 
 // Go's regular expressions match in bounded time, but do not support lookaround. JSON Schema allows
-// it, and pydantic 2.12 and 2.13 emit it forevery Decimal. Such patterns are matched by a
+// it, and pydantic 2.12 and 2.13 emit it for every Decimal. Such patterns are matched by a
 // backtracking engine with a timeout.
 
 // lookaroundTimeout is how long one match of such a pattern may take.

@@ -113,7 +113,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	return removed, nil
 }
 
-// forEachReference calls keepOne forevery blob referenced by rows, archived runs, the nodes' logs
+// forEachReference calls keepOne for every blob referenced by rows, archived runs, the nodes' logs
 // or assets. It returns the ids of the assets that nothing else references.
 func (r References) forEachReference(ctx context.Context, v *state.View, nodes []string, keepOne func(key string)) (unused []string, err error) {
 	used := map[string]bool{} // by the key of an asset's list
