@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that is removed loses its connections, and may only ask whether it was removed.
+// A removed node loses its connections and may only ask whether it was removed.
 func TestRemovedNodeLearnsIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -41,8 +41,8 @@ func TestRemovedNodeLearnsIt(t *testing.T) {
 	})
 }
 
-// What one message cannot do, even when it comes from a holder of the secret: end the only node, or
-// spoil its term.
+// A single message can neither stop the only node nor corrupt its term, even if the sender has the
+// secret.
 func TestForgedMessagesToALoneNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// clusters returns the ids of all clusters that nodes belong to.
+// clusters returns the IDs of all clusters that the nodes belong to.
 func (c *testCluster) clusters() map[string]int {
 	out := map[string]int{}
 	for _, n := range c.nodes {
@@ -21,8 +21,8 @@ func (c *testCluster) clusters() map[string]int {
 	return out
 }
 
-// Nodes that start at different times, see each other late and crash in between never create two
-// clusters, and when all is well again they are one.
+// Nodes that start at different times, discover each other late and crash in between never create
+// two clusters. Once the faults stop, they form one.
 func TestExpectNeverMakesTwoClusters(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(20) {
@@ -35,7 +35,7 @@ func TestExpectNeverMakesTwoClusters(t *testing.T) {
 
 func expectScenario(t *testing.T, seed int64) {
 	rng := rand.New(rand.NewSource(seed))
-	c := newCluster(t, 0, tuned(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
+	c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
 	hide := func(a, b string, hidden bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -112,11 +112,11 @@ func TestExpectNeedsTheSameNumber(t *testing.T) {
 	})
 }
 
-// A crash between the steps of a creation leaves a node that goes on with the same cluster.
+// A node that crashes between the steps of bootstrap resumes with the same cluster.
 func TestCreationIsResumed(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		log bool // the log had begun
+		log bool // the log was already started
 	}{"before the log": {}, "after the log": {log: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -149,7 +149,7 @@ func TestCreationIsResumed(t *testing.T) {
 	}
 }
 
-// A node that another cluster counts among its servers stops with a sentence.
+// A node that another cluster lists as a server stops with an explanatory error.
 func TestForeignClusterStopsTheNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 			t.Fatalf("the node stopped for a caller that it cannot reach: %v", f)
 		}
 		c.mu.Lock()
-		c.abroad = stranger
+		c.foreign = stranger
 		c.mu.Unlock()
 		ask()
 		eventually(t, "the sentence", time.Second, func() bool { return len(c.nodes[1].fatals()) == 1 })
@@ -193,7 +193,7 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 	})
 }
 
-// A node that has taken over the address of another one is not taken for it.
+// A node that has taken over another node's address is not mistaken for that node.
 func TestSwappedAddressesHarmNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestSwappedAddressesHarmNothing(t *testing.T) {
 			defer c.mu.Unlock()
 			others[0].addr, others[1].addr = others[1].addr, others[0].addr
 		}
-		swap() // gossip lies about both
+		swap() // gossip reports wrong addresses for both
 		for _, n := range others {
 			c.net.CutBoth(l.name, n.name, true)
 		}
@@ -227,17 +227,17 @@ func TestSwappedAddressesHarmNothing(t *testing.T) {
 		}
 		swap()
 		c.write("b")
-		eventually(t, "all nodes are level", time.Minute, func() bool { return c.level(2) })
+		eventually(t, "all nodes are level", time.Minute, func() bool { return c.allApplied(2) })
 	})
 }
 
-// Two candidates that do not see each other collect a promise each. Neither creates a cluster; when
-// they see each other the lower one does, with the help of those who had promised to the higher
-// one.
+// Two candidates that cannot see each other collect one promise each, and neither creates a
+// cluster. Once they see each other, the lower one does, with the help of the nodes that had
+// promised to the higher one.
 func TestRivalCandidatesBecomeOneCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 0, tuned(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
+		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
 		apart := func(yes bool) {
 			c.mu.Lock()
 			c.hidden[[2]string{"n0", "n1"}], c.hidden[[2]string{"n1", "n0"}] = yes, yes
@@ -264,12 +264,12 @@ func TestRivalCandidatesBecomeOneCluster(t *testing.T) {
 	})
 }
 
-// A candidate that gave its cluster up while the last promise was on its way does not create it.
+// A candidate that abandoned its cluster while the last promise was in flight does not create it.
 func TestGivenUpClusterIsNotCreated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 0, tuned(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
-		for i := 1; i < 4; i++ { // no node sees another: the procedure is driven by hand
+		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
+		for i := 1; i < 4; i++ { // no node sees another: the test drives the protocol
 			for _, other := range []string{"n1", "n2", "n3"} {
 				c.hidden[[2]string{fmt.Sprint("n", i), other}] = true
 			}
@@ -305,8 +305,8 @@ func TestGivenUpClusterIsNotCreated(t *testing.T) {
 func TestAllPromisesAreNeeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 0, tuned(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
-		c.net.CutBoth("n0", "n2", true) // seen through gossip, not reached
+		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
+		c.net.CutBoth("n0", "n2", true) // visible in gossip, but unreachable
 		for i := range 3 {
 			c.add(fmt.Sprint("n", i)).start()
 		}

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// TestAMajorityDecidesTheTime: one wrong clock moves neither time, also while another voter is
-// away.
+// One wrong clock affects neither of the two times, even while another voter is down.
 func TestAMajorityDecidesTheTime(t *testing.T) {
 	t.Parallel()
 	const need = 2 // of three
@@ -16,7 +15,7 @@ func TestAMajorityDecidesTheTime(t *testing.T) {
 	}{
 		"all are right":             {[]int{100, 100, 100}, 100, 100},
 		"one is ahead":              {[]int{100, 900, 101}, 101, 101},
-		"one is behind, one away":   {[]int{100, 10}, 10, 100}, // log time neither follows the first nor is turned back to the second
+		"one is behind, one away":   {[]int{100, 10}, 10, 100}, // log time neither advances to the first nor goes back to the second
 		"one is ahead, one is away": {[]int{900, 100}, 100, 900},
 	} {
 		var clocks []time.Time

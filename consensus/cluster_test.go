@@ -22,8 +22,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-// listMachine is a Machine whose state is the list of its entries. An entry is its base index and a
-// text.
+// listMachine is a Machine whose state is the list of its entries. An entry consists of its base
+// index and a string.
 type listMachine struct {
 	mu   sync.Mutex
 	list []string
@@ -53,7 +53,7 @@ func (m *listMachine) Index() uint64 {
 	return uint64(len(m.list))
 }
 
-// DigestAt covers the first entries.
+// DigestAt returns the digest of the first index entries.
 func (m *listMachine) DigestAt(index uint64) (uint64, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,7 +67,7 @@ func (m *listMachine) DigestAt(index uint64) (uint64, bool) {
 	return sum.Sum64(), true
 }
 
-// corrupt changes an entry that was applied.
+// corrupt modifies an applied entry.
 func (m *listMachine) corrupt(i int, text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -107,7 +107,7 @@ func (m *listMachine) snapshot() []string {
 	return slices.Clone(m.list)
 }
 
-// testNode is one node of a cluster in virtual time: its disk is memory that outlives its process.
+// testNode is one node of a cluster in virtual time. Its disk is in memory and survives restarts.
 type testNode struct {
 	c     *testCluster
 	name  string
@@ -134,13 +134,13 @@ type testCluster struct {
 	mu        sync.Mutex // guards the rest
 	nodes     []*testNode
 	removed   map[string]bool
-	abroad    *testNode // of another cluster, but known to gossip here
+	foreign   *testNode // belongs to another cluster, but is visible in gossip
 	leaving   map[string]bool
-	strangers bool               // no two ids are of one name
-	hidden    map[[2]string]bool // gossip of one name does not see the other
+	strangers bool               // no two IDs share a name
+	hidden    map[[2]string]bool // the first node's gossip does not see the second
 }
 
-// newCluster makes a cluster of n voters named n0, n1, ... and stops all nodes at the end of the
+// newCluster creates a cluster of n voters named n0, n1, ... and stops all nodes at the end of the
 // test.
 func newCluster(t *testing.T, n int, options ...func(*testCluster)) *testCluster {
 	t.Helper()
@@ -162,20 +162,20 @@ func newCluster(t *testing.T, n int, options ...func(*testCluster)) *testCluster
 	return c
 }
 
-// voters is how many voters there should be. The default is 5.
+// voters sets the target number of voters. The default is 5.
 func voters(n int) func(*testCluster) { return func(c *testCluster) { c.voters = n } }
 
-// tuned changes the configuration of all nodes.
-func tuned(change func(*Config)) func(*testCluster) {
+// withConfig changes the configuration of all nodes.
+func withConfig(change func(*Config)) func(*testCluster) {
 	return func(c *testCluster) { c.tune = func(_ string, cfg *Config) { change(cfg) } }
 }
 
-// on chooses the store of each node.
-func on(store func() logstore.Backend) func(*testCluster) {
+// withStore sets the function that creates each node's store.
+func withStore(store func() logstore.Backend) func(*testCluster) {
 	return func(c *testCluster) { c.newStore = store }
 }
 
-// memDir is a data directory in memory; its lineage outlives the process.
+// memDir returns an in-memory data directory whose lineage survives restarts.
 func memDir(id string) *Dir {
 	d := &Dir{path: "memory", boot: newID(), lineage: lineage{NodeID: id}}
 	d.save = func(lineage) error { return nil }
@@ -190,7 +190,7 @@ func (c *testCluster) add(name string) *testNode {
 	return n
 }
 
-// members is what gossip of one node sees.
+// members returns the members that the given node sees through gossip.
 func (c *testCluster) members(of string) []MemberInfo {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -211,15 +211,15 @@ func (c *testCluster) lookup(id string) (string, bool) {
 			return n.addr, true
 		}
 	}
-	if c.abroad != nil && c.abroad.name == id {
-		return c.abroad.addr, true
+	if c.foreign != nil && c.foreign.name == id {
+		return c.foreign.addr, true
 	}
 	return "", false
 }
 
 var testSecret = transport.NewSecret()
 
-// credentials are those of a node of the mesh that all tests share.
+// credentials returns a node's credentials for the mesh that all tests share.
 func credentials(t testing.TB, node string) *transport.Credentials {
 	t.Helper()
 	c, err := transport.Only(testSecret).Credentials(node)
@@ -229,12 +229,12 @@ func credentials(t testing.TB, node string) *transport.Credentials {
 	return c
 }
 
-// asker asks in the name of any node, from a host of the same name.
+// asker returns an Asker that acts as the named node, from a host of the same name.
 func (c *testCluster) asker(name string) *transport.Asker {
 	return transport.NewAsker(transport.Dialer{Network: c.net.Host(name), Credentials: credentials(c.t, name)}, c.lookup)
 }
 
-// transport speaks Raft in the name of any node, from a host of its own.
+// transport returns a Raft transport that acts as the named node, from a separate host.
 func (c *testCluster) transport(name string, cluster func() string, timeout time.Duration) *raft.NetworkTransport {
 	c.t.Helper()
 	network := c.net.Host("tester")
@@ -288,7 +288,7 @@ func (n *testNode) start() {
 	n.c.mu.Unlock()
 }
 
-// kill ends the node as kill -9 does: nothing of it reaches the network any more.
+// kill stops the node like kill -9: nothing more from it reaches the network.
 func (n *testNode) kill() {
 	n.c.mu.Lock()
 	was := n.up
@@ -302,9 +302,8 @@ func (n *testNode) kill() {
 }
 
 func (c *testCluster) stop() {
-	// A change of the configuration that is under way has to end first: Raft may never answer it
-	// after its shutdown, which a host waits for with a limit, while the bubble of a test waits
-	// forever.
+	// A configuration change in progress must finish first, because Raft may never answer it after
+	// shutdown. A host waits for that with a timeout, but the synctest bubble waits forever.
 	time.Sleep(2 * time.Second)
 	for _, n := range c.nodes {
 		n.kill()
@@ -327,7 +326,7 @@ func eventually(t testing.TB, what string, within time.Duration, ok func() bool)
 	}
 }
 
-// leader waits for a node that a majority confirms.
+// leader waits for a leader that a majority confirms, and returns it.
 func (c *testCluster) leader() *testNode {
 	c.t.Helper()
 	var found *testNode
@@ -349,8 +348,8 @@ func (c *testCluster) leader() *testNode {
 	return found
 }
 
-// write commits one text as the leader loop does: Barrier, then decide on what is applied, again
-// until it is certain.
+// write commits text as the leader loop does: it calls Barrier, decides on the applied state, and
+// retries until the outcome is certain.
 func (c *testCluster) write(text string) {
 	c.t.Helper()
 	for range 1000 {
@@ -379,15 +378,15 @@ func (c *testCluster) voterCount() int {
 	return k
 }
 
-// level reports whether every node has applied so many entries.
-func (c *testCluster) level(entries int) bool {
+// allApplied reports whether every node has applied the given number of entries.
+func (c *testCluster) allApplied(entries int) bool {
 	return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.machine.Index() != uint64(entries) })
 }
 
-// haveApplied waits until every node has applied as many entries, and compares them.
+// haveApplied waits until every node has applied len(want) entries, and compares them with want.
 func (c *testCluster) haveApplied(want ...string) {
 	c.t.Helper()
-	eventually(c.t, "all nodes are level", time.Minute, func() bool { return c.level(len(want)) })
+	eventually(c.t, "all nodes are level", time.Minute, func() bool { return c.allApplied(len(want)) })
 	for _, n := range c.nodes {
 		if diff := cmp.Diff(want, n.machine.snapshot()); diff != "" {
 			c.t.Fatalf("node %s: %s", n.name, diff)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// An idle leader says little to its followers, and they learn of each commit at once, also after a
-// restart.
+// An idle leader sends little to its followers, yet they learn of each commit immediately, even
+// after a restart.
 func TestIdleLeaderSaysLittle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -24,18 +24,18 @@ func TestIdleLeaderSaysLittle(t *testing.T) {
 			t.Logf("%d writes a second for each follower of an idle leader", each)
 		}
 		c.write("second")
-		eventually(t, "all know of the commit", 5*time.Millisecond, func() bool { return c.level(2) })
+		eventually(t, "all know of the commit", 5*time.Millisecond, func() bool { return c.allApplied(2) })
 		for _, n := range c.nodes {
 			if n != c.leader() {
 				n.kill()
 				n.start()
 			}
 		}
-		eventually(t, "all know of both commits after a restart", 5*time.Second, func() bool { return c.level(2) })
+		eventually(t, "all know of both commits after a restart", 5*time.Second, func() bool { return c.allApplied(2) })
 	})
 }
 
-// A leader that stands still for 200 ms in each second keeps the lead.
+// A leader that stalls for 200 ms every second keeps its leadership.
 func TestShortPausesCostNoLead(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestShortPausesCostNoLead(t *testing.T) {
 	})
 }
 
-// A wait for the end of a leader ends as soon as the next leader is known.
+// A wait for the end of a leadership returns as soon as the next leader is known.
 func TestLedByEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -86,8 +86,8 @@ func TestLedByEnds(t *testing.T) {
 	})
 }
 
-// A node that led, and follows a newer leader now, tells its former followers nothing: their
-// entries may be others.
+// A former leader that now follows a newer one sends no commit notifications to its former
+// followers, because their entries may differ.
 func TestFormerLeaderTellsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestFormerLeaderTellsNothing(t *testing.T) {
 		c.write("second")
 		cut(old, false)
 		eventually(t, "the former leader follows", time.Minute, func() bool { return old.machine.Index() == 2 })
-		time.Sleep(time.Second) // it could be applied
+		time.Sleep(time.Second) // enough time to apply it
 		if list := with.machine.snapshot(); slices.Contains(list, "lost") {
 			t.Errorf("%s applied %q, which was never committed", with.name, list)
 		}

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A caller that arrives while a round is under way must not be served by that round: its answers
-// may be older than the call. Here the first round asks in term 1 and ends after the voters have
-// moved on.
+// A caller that arrives during a round must not be served by that round, because its answers may
+// predate the call. Here the first round starts in term 1 and ends after the voters have moved to a
+// later term.
 func TestCallersDuringARoundShareTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -25,7 +25,7 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 			voters:  func() []string { n++; rounds <- n; return []string{"a", "b", "c"} },
 			ask: func(ctx context.Context, id string, term uint64) (answer, error) {
 				if n == 1 {
-					<-release // this yes was given long ago
+					<-release // a stale confirmation
 					return answer{Yes: true, Term: 1}, nil
 				}
 				return answer{Term: 2}, nil
@@ -100,14 +100,15 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 	}
 }
 
-// A leader that was frozen wakes with the replies of its followers in its buffers, although
-// they follow another leader by now. hashicorp/raft counts such a reply for a VerifyLeader that was
-// called after it was sent; ConfirmTerm must not.
+// A frozen leader resumes with its followers' replies in its buffers, although they now follow
+// another leader. hashicorp/raft counts such a reply for a VerifyLeader that was called after it
+// was sent; ConfirmTerm must not.
 func TestBufferedRepliesConfirmNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		// Leases of 6 s let the old leader believe in itself for as long as a freeze would.
-		c := newCluster(t, 0, tuned(func(cfg *Config) { cfg.Multiplier = 20 }))
+		// With leases of 6 s, the old leader stays in the leader state for as long as it would in a
+		// freeze.
+		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.Multiplier = 20 }))
 		for _, name := range []string{"n0", "n1", "n2"} {
 			c.add(name).start()
 		}
@@ -121,9 +122,9 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 			t.Fatalf("while all is well: %v", err)
 		}
 
-		c.net.Cut("n1", "n0", true) // replies to the old leader wait in its buffers from now on
+		c.net.Cut("n1", "n0", true) // from now on, replies to the old leader are buffered
 		c.net.Cut("n2", "n0", true)
-		time.Sleep(2 * time.Second) // a heartbeat to each is answered
+		time.Sleep(2 * time.Second) // each follower answers a heartbeat
 		c.net.Cut("n0", "n1", true)
 		c.net.Cut("n0", "n2", true)
 		forceElection(t, c, c.nodes[1])
@@ -132,7 +133,7 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 
 		verify := old.raft.VerifyLeader()
 		synctest.Wait()
-		c.net.Cut("n2", "n0", false) // the old leader wakes
+		c.net.Cut("n2", "n0", false) // the old leader resumes
 		if err := verify.Error(); err != nil {
 			t.Logf("this version of raft is not taken in: %v", err)
 		}
@@ -146,7 +147,7 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 	})
 }
 
-// testerTransport calls in the name of another node of n's cluster.
+// testerTransport returns a transport that acts as another node of n's cluster.
 func testerTransport(c *testCluster, n *testNode) *raft.NetworkTransport {
 	from := c.nodes[0].name
 	if n == c.nodes[0] {
@@ -155,7 +156,7 @@ func testerTransport(c *testCluster, n *testNode) *raft.NetworkTransport {
 	return c.transport(from, n.host.ClusterID, time.Minute)
 }
 
-// forceElection makes a node a candidate at once, as the target of a transfer of leadership.
+// forceElection makes n a candidate immediately, as if it were the target of a leadership transfer.
 func forceElection(t *testing.T, c *testCluster, n *testNode) {
 	t.Helper()
 	trans := testerTransport(c, n)

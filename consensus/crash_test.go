@@ -10,41 +10,41 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// tape records what a node writes, so that the disk can be had as it was after any of its writes.
-type tape struct {
+// recordingStore records a node's writes, so that the disk can be reconstructed as of any write.
+type recordingStore struct {
 	logstore.Backend
 	mu     sync.Mutex // guards writes
 	writes []func(disk *testNode)
 }
 
-func (t *tape) note(write func(disk *testNode)) {
+func (t *recordingStore) record(write func(disk *testNode)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.writes = append(t.writes, write)
 }
 
-func (t *tape) Set(key, value []byte) error {
+func (t *recordingStore) Set(key, value []byte) error {
 	key, value = slices.Clone(key), slices.Clone(value)
-	t.note(func(disk *testNode) { disk.store.Set(key, value) })
+	t.record(func(disk *testNode) { disk.store.Set(key, value) })
 	return t.Backend.Set(key, value)
 }
 
-func (t *tape) StoreLogs(logs []*raft.Log) error {
+func (t *recordingStore) StoreLogs(logs []*raft.Log) error {
 	logs = slices.Clone(logs)
-	t.note(func(disk *testNode) { disk.store.StoreLogs(logs) })
+	t.record(func(disk *testNode) { disk.store.StoreLogs(logs) })
 	return t.Backend.StoreLogs(logs)
 }
 
-// The first start of a node may end after any write: the next one goes on from there.
+// The first start of a node may crash after any write, and the next start resumes from there.
 func TestFirstStartEndsAnywhere(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0)
 		first := c.add("n0")
-		tape := &tape{Backend: first.store}
+		tape := &recordingStore{Backend: first.store}
 		first.store = tape
 		first.dir.save = func(l lineage) error {
-			tape.note(func(disk *testNode) { disk.dir.lineage = l })
+			tape.record(func(disk *testNode) { disk.dir.lineage = l })
 			return nil
 		}
 		first.start()

@@ -41,8 +41,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// One of three replicas is changed: it alone stops, and names its state as damaged. Then a second
-// one is changed, otherwise: no node stops, and all log that they differ.
+// When one of three replicas is corrupted, only that one stops, and it reports its state as
+// damaged. When a second one is corrupted differently, no node stops, and all log the divergence.
 func TestReplicasThatDiffer(t *testing.T) {
 	t.Parallel()
 	for _, corrupted := range []int{1, 2} {
@@ -75,12 +75,11 @@ func TestReplicasThatDiffer(t *testing.T) {
 	}
 }
 
-// A node whose state was changed in memory comes back as a new replica with the state of the
-// others.
+// A node whose state was corrupted in memory rejoins as a new replica with the state of the others.
 func TestWrongReplicaComesBackClean(t *testing.T) {
 	t.Parallel()
 	damaged := make(chan *logstore.DamageError, 3)
-	c := newDiskCluster(t, 3, tunedDisk(func(cfg *Config) {
+	c := newDiskCluster(t, 3, withDiskConfig(func(cfg *Config) {
 		cfg.Fatal = func(err error) {
 			var d *logstore.DamageError
 			if errors.As(err, &d) {
@@ -92,7 +91,7 @@ func TestWrongReplicaComesBackClean(t *testing.T) {
 	}))
 	c.write(0, 10)
 	for _, name := range []string{"n0", "n1", "n2"} {
-		c.remembered(name)
+		c.awaitSavedPeers(name)
 	}
 	leads, _ := c.leader()
 	victim := "n1"

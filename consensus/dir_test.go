@@ -12,7 +12,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-func refusal(t *testing.T, path string, parts ...string) {
+func checkRefused(t *testing.T, path string, parts ...string) {
 	t.Helper()
 	d, err := OpenDir(path)
 	if err == nil {
@@ -52,7 +52,7 @@ func TestDirIsLocked(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()
 	mustOpenDir(t, path)
-	refusal(t, path, "in use by another process", "--data-dir")
+	checkRefused(t, path, "in use by another process", "--data-dir")
 }
 
 func TestForeignDirIsRefused(t *testing.T) {
@@ -61,7 +61,7 @@ func TestForeignDirIsRefused(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, "thesis.tex"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refusal(t, path, "thesis.tex", "choose an empty one")
+	checkRefused(t, path, "thesis.tex", "choose an empty one")
 }
 
 func TestDamagedLineageIsNamed(t *testing.T) {
@@ -70,7 +70,7 @@ func TestDamagedLineageIsNamed(t *testing.T) {
 	mustOpenDir(t, path).Close()
 	flip(t, filepath.Join(path, "lineage"), "")
 	_, err := OpenDir(path)
-	isDamage(t, err)
+	checkDamage(t, err)
 }
 
 func TestCloneIsRefusedAndMoveIsNot(t *testing.T) {
@@ -83,7 +83,7 @@ func TestCloneIsRefusedAndMoveIsNot(t *testing.T) {
 	if out, err := exec.Command("cp", "-r", a, b).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	refusal(t, b, "is a copy of", a)
+	checkRefused(t, b, "is a copy of", a)
 	if err := os.Rename(a, filepath.Join(root, "c")); err != nil {
 		t.Fatal(err)
 	}
@@ -94,14 +94,14 @@ func TestCloneIsRefusedAndMoveIsNot(t *testing.T) {
 
 func TestRemovedNodeStaysOut(t *testing.T) {
 	t.Parallel()
-	path := written(t, 3)
+	path := dirWithEntries(t, 3)
 	d := mustOpenDir(t, path)
 	if err := d.update(func(l *lineage) { l.Removed = true }); err != nil {
 		t.Fatal(err)
 	}
 	old := d.Identity().NodeID
 	d.Close()
-	refusal(t, path, old, "was removed", "--join")
+	checkRefused(t, path, old, "was removed", "--join")
 	if err := os.Rename(filepath.Join(path, "raft"), filepath.Join(path, "raft.old")); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 	}
 }
 
-// A process that ended while it made its first log left nothing that could be lost.
+// A process that died while creating its first log left nothing that could be lost.
 func TestUnfinishedFirstLogIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
@@ -142,7 +142,7 @@ func TestLaterBootsCompareGreaterWhateverTheClock(t *testing.T) {
 	}
 }
 
-// A process that is killed while it replaces a file leaves the new one unfinished.
+// A process that is killed while replacing a file leaves the new file incomplete.
 func TestUnfinishedFilesGo(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

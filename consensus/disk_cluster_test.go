@@ -13,11 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// diskCluster is a cluster on real directories and ports, in real time; its gossip is a table.
+// diskCluster is a cluster on real directories and ports, in real time. A table replaces gossip.
 type diskCluster struct {
 	t    testing.TB
 	root string
-	tune func(*Config) // changes the configuration of each node; nil = nothing
+	tune func(*Config) // changes each node's configuration; may be nil
 
 	mu      sync.Mutex // guards the rest
 	nodes   map[string]*diskNode
@@ -88,7 +88,7 @@ func (c *diskCluster) stop() {
 	}
 }
 
-// leader waits for a confirmed one.
+// leader waits for a confirmed leader and returns it.
 func (c *diskCluster) leader() (found string, n *diskNode) {
 	c.t.Helper()
 	eventually(c.t, "a leader", time.Minute, func() bool {
@@ -106,8 +106,7 @@ func (c *diskCluster) leader() (found string, n *diskNode) {
 	return found, n
 }
 
-// write commits entries through the present leader, once each. An election under load is no
-// failure.
+// write commits each entry once through the current leader. It tolerates elections under load.
 func (c *diskCluster) write(from, to int) {
 	c.t.Helper()
 	for _, text := range entries(from, to) {
@@ -119,12 +118,12 @@ func (c *diskCluster) write(from, to int) {
 	}
 }
 
-// tunedDisk changes the configuration of all nodes.
-func tunedDisk(change func(*Config)) func(*diskCluster) {
+// withDiskConfig changes the configuration of all nodes.
+func withDiskConfig(change func(*Config)) func(*diskCluster) {
 	return func(c *diskCluster) { c.tune = change }
 }
 
-// newDiskCluster makes a cluster of so many voters named n0, n1, ... and stops all nodes at the end
+// newDiskCluster creates a cluster of size voters named n0, n1, ... and stops all nodes at the end
 // of the test.
 func newDiskCluster(t testing.TB, size int, options ...func(*diskCluster)) *diskCluster {
 	t.Helper()
@@ -149,8 +148,8 @@ func newDiskCluster(t testing.TB, size int, options ...func(*diskCluster)) *disk
 	return c
 }
 
-// Three nodes on real disks: a leader ends without a word, all restart on other ports, nothing is
-// lost.
+// With three nodes on real disks, nothing is lost when the leader crashes and all restart on other
+// ports.
 func TestThreeNodesOnDisk(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
@@ -184,7 +183,7 @@ func TestThreeNodesOnDisk(t *testing.T) {
 	}
 }
 
-// BenchmarkPropose is one proposal after another, as the leader loop makes them.
+// BenchmarkPropose measures sequential proposals, as the leader loop makes them.
 func BenchmarkPropose(b *testing.B) {
 	for _, size := range []int{1, 3} {
 		b.Run(fmt.Sprint("nodes=", size), func(b *testing.B) {
@@ -205,7 +204,7 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkConfirm is the quorum question with 1 and 64 callers at a time.
+// BenchmarkConfirm measures quorum confirmation with 1 and 64 concurrent callers.
 func BenchmarkConfirm(b *testing.B) {
 	c := newDiskCluster(b, 3)
 	_, l := c.leader()
@@ -224,7 +223,7 @@ func BenchmarkConfirm(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is the CPU time that three idle nodes take.
+// BenchmarkIdle measures the CPU time of three idle nodes.
 func BenchmarkIdle(b *testing.B) {
 	newDiskCluster(b, 3)
 	used := func() time.Duration {

@@ -30,7 +30,7 @@ func (n *diskNode) stop() {
 	n.dir.Close()
 }
 
-// openDisk starts a node on path. Errors of Open and Start are returned.
+// openDisk starts a node on path. It returns any error from Open or Start.
 func openDisk(t testing.TB, path string, tune func(*Config)) (*diskNode, error) {
 	t.Helper()
 	dir, err := OpenDir(path)
@@ -94,8 +94,8 @@ func entries(from, to int) (out []string) {
 	return out
 }
 
-// written makes a directory of a cluster of one node with k entries in its log.
-func written(t *testing.T, k int) string {
+// dirWithEntries creates the data directory of a single-node cluster with k entries in its log.
+func dirWithEntries(t *testing.T, k int) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "data")
 	n := mustOpenDisk(t, path, nil)
@@ -110,7 +110,7 @@ func written(t *testing.T, k int) string {
 
 func TestRestartKeepsEverything(t *testing.T) {
 	t.Parallel()
-	path := written(t, 50)
+	path := dirWithEntries(t, 50)
 	n := mustOpenDisk(t, path, nil)
 	defer n.stop()
 	n.awaitLead(t)
@@ -150,8 +150,8 @@ func TestSnapshotKeepsTheLogSmall(t *testing.T) {
 	}
 }
 
-// isDamage fails unless err is the sentence of a damaged file.
-func isDamage(t *testing.T, err error) {
+// checkDamage fails the test unless err reports a damaged file.
+func checkDamage(t *testing.T, err error) {
 	t.Helper()
 	var damaged *logstore.DamageError
 	if !errors.As(err, &damaged) {
@@ -164,7 +164,7 @@ func isDamage(t *testing.T, err error) {
 
 func TestFlippedBitInAnEntryIsNoticed(t *testing.T) {
 	t.Parallel()
-	path := written(t, 20)
+	path := dirWithEntries(t, 20)
 	file := filepath.Join(path, "raft", "log.db")
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -177,7 +177,7 @@ func TestFlippedBitInAnEntryIsNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = openDisk(t, path, nil)
-	isDamage(t, err)
+	checkDamage(t, err)
 }
 
 func TestDamagedSnapshotIsNamed(t *testing.T) {
@@ -209,11 +209,11 @@ func TestDamagedSnapshotIsNamed(t *testing.T) {
 		}
 	}
 	_, err = openDisk(t, path, small)
-	isDamage(t, err)
+	checkDamage(t, err)
 }
 
-// A clean stop leaves a snapshot of everything, so that the next start applies nothing again. A few
-// entries are not worth one.
+// A clean stop writes a full snapshot, so that the next start replays nothing. It skips the
+// snapshot if there are only a few entries.
 func TestCleanStopSparesTheNextStart(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")

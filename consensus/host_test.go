@@ -21,7 +21,7 @@ func TestOneNodeCommits(t *testing.T) {
 	})
 }
 
-// A node that is alone waits for no other, neither at its creation nor at a restart.
+// A single node waits for no other node, either at bootstrap or at a restart.
 func TestLoneNodeLeadsAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -58,7 +58,7 @@ func TestFailoverLosesNothing(t *testing.T) {
 				want = append(want, text)
 				c.write(text)
 				l.start()
-				eventually(t, "all nodes are level", time.Minute, func() bool { return c.level(len(want)) })
+				eventually(t, "all nodes are level", time.Minute, func() bool { return c.allApplied(len(want)) })
 			}
 		}
 		c.haveApplied(want...)

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// losses are ways in which a log comes to lack what its node has acknowledged. older is a copy of
-// the log from before the last start. bbolt finds nothing wrong with most of the results.
+// losses lists ways in which a log can lose entries that its node has acknowledged. older is a copy
+// of the log from before the last start. bbolt detects no error in most of the results.
 var losses = map[string]func(t *testing.T, log, older string) error{
 	"empty":             func(_ *testing.T, log, _ string) error { return os.Truncate(log, 0) },
 	"missing":           func(_ *testing.T, log, _ string) error { return os.Remove(log) },
@@ -23,11 +23,11 @@ var losses = map[string]func(t *testing.T, log, older string) error{
 	"an older copy":     func(_ *testing.T, log, older string) error { return os.Rename(older, log) },
 	"a shorter one":     shorten,
 	"of another node": func(t *testing.T, log, _ string) error {
-		return os.Rename(filepath.Join(written(t, 99), "raft", "log.db"), log)
+		return os.Rename(filepath.Join(dirWithEntries(t, 99), "raft", "log.db"), log)
 	},
 }
 
-// shorten removes the last five entries and leaves a log in which everything fits together.
+// shorten removes the last five entries and leaves a consistent log.
 func shorten(_ *testing.T, log, _ string) error {
 	store, err := logstore.Open(log, nil)
 	if err != nil {
@@ -45,14 +45,14 @@ func copyFile(t testing.TB, from, to string) {
 	}
 }
 
-// A lone node that has lost a part of its log says so at each start, because no other node can
-// know.
+// A single node that has lost part of its log reports that at every start, because no other node
+// can detect it.
 func TestLostLogIsNoticedAlone(t *testing.T) {
 	t.Parallel()
 	for name, lose := range losses {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			path := written(t, 10)
+			path := dirWithEntries(t, 10)
 			log, older := filepath.Join(path, "raft", "log.db"), filepath.Join(path, "older")
 			copyFile(t, log, older)
 			n := mustOpenDisk(t, path, nil)
@@ -81,8 +81,8 @@ func TestLostLogIsNoticedAlone(t *testing.T) {
 	}
 }
 
-// Of three voters one was down, and one of the two that acknowledged the last entries loses them.
-// It must not elect the one that was down, although no node that saw more of it is there.
+// One of three voters was down, and one of the two that acknowledged the last entries loses them.
+// It must not vote for the one that was down, even though no node that saw its longer log is up.
 func TestLostLogElectsNobody(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"empty", "a shorter one"} {

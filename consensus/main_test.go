@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	// The tests wait for elections and disks most of the time.
+	// The tests spend most of their time waiting for elections and disks.
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}

@@ -15,7 +15,7 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
-// voterNames are the voters as the leader sees them.
+// voterNames returns the voters in the leader's configuration.
 func (c *testCluster) voterNames() []string {
 	ids := c.leader().host.voterIDs()
 	slices.Sort(ids)
@@ -49,7 +49,7 @@ func TestReplicasBecomeVotersInPairs(t *testing.T) {
 func TestDeadVoterIsReplacedAndNeverJustRemoved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, voters(3), tuned(func(cfg *Config) { cfg.ReplaceAfter = 15 * time.Second }))
+		c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.ReplaceAfter = 15 * time.Second }))
 		c.write("a")
 		dead := c.nodes[2]
 		dead.kill()
@@ -136,18 +136,18 @@ func TestVotersFollowTheSetting(t *testing.T) {
 	})
 }
 
-// A follower so far behind that the log is cut gets the snapshot.
+// A follower that lags behind the compacted log receives the snapshot.
 func TestFreshNodeGetsTheSnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, tuned(func(cfg *Config) {
+		c := newCluster(t, 3, withConfig(func(cfg *Config) {
 			cfg.SnapshotBytes, cfg.SnapshotInterval, cfg.TrailingLogs = 500, time.Second, 10
 		}))
 		var want []string
 		for i := range 300 {
 			want = append(want, fmt.Sprint("w", i))
 			c.write(want[i])
-			time.Sleep(20 * time.Millisecond) // there are some snapshots meanwhile
+			time.Sleep(20 * time.Millisecond) // lets some snapshots happen
 		}
 		eventually(t, "the log is cut", 3*time.Second, func() bool {
 			s := c.leader().host.Stats()
@@ -162,7 +162,8 @@ func TestFreshNodeGetsTheSnapshot(t *testing.T) {
 	})
 }
 
-// Leader kills while nodes come and go: acknowledged writes stay, once and in order.
+// Acknowledged writes survive, exactly once and in order, when leaders are killed while nodes join
+// and leave.
 func TestChurn(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(2) {
@@ -173,7 +174,7 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// seeds is n, and twenty times that where there is time.
+// seeds returns n, or 20*n if COFLUX_SLOW=1.
 func seeds(n int64) int64 {
 	if os.Getenv("COFLUX_SLOW") == "1" {
 		return 20 * n
@@ -182,7 +183,7 @@ func seeds(n int64) int64 {
 }
 
 func churn(t *testing.T, rng *rand.Rand) {
-	c := newCluster(t, 5, tuned(func(cfg *Config) {
+	c := newCluster(t, 5, withConfig(func(cfg *Config) {
 		cfg.SnapshotBytes, cfg.SnapshotInterval, cfg.TrailingLogs = 400, time.Second, 10
 	}))
 	var want []string
@@ -215,11 +216,11 @@ func churn(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// A leader without gossip does not take itself for dead.
+// A leader without gossip does not treat itself as dead.
 func TestLeaderNeverDemotesItself(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, voters(3), tuned(func(cfg *Config) { cfg.ReplaceAfter = 15 * time.Second }))
+		c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.ReplaceAfter = 15 * time.Second }))
 		c.add("n3").start()
 		eventually(t, "a replica", time.Minute, func() bool { return len(c.serverNames()) == 4 })
 		l := c.leader()

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An entry that was decided on before the lead was lost and won back must change nothing.
+// An entry that was decided before leadership was lost and regained must have no effect.
 func TestEntryFromBeforeAFlapIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestEntryFromBeforeAFlapIsRefused(t *testing.T) {
 	})
 }
 
-// What a cut-off leader proposes is unknown to it, never a success.
+// The outcome of a partitioned leader's proposal is reported as unknown, never as a success.
 func TestProposalWithoutQuorumIsUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestProposalWithoutQuorumIsUnknown(t *testing.T) {
 	})
 }
 
-// A node that can not apply an entry halts before it; nothing after it is applied.
+// A node that cannot apply an entry halts before it and applies no later entry.
 func TestUnknownEntryHaltsEveryNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -131,12 +131,12 @@ func (s *faultyStore) Set(k, v []byte) error {
 
 func newFaultyStore() logstore.Backend { return &faultyStore{InmemStore: raft.NewInmemStore()} }
 
-// A full disk refuses the write and gives the lead to another node; with space again the node
-// catches up by itself.
+// A node with a full disk refuses the write and hands leadership to another node. Once it has space
+// again, it catches up automatically.
 func TestFullDiskStepsDownAndGoesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, on(newFaultyStore))
+		c := newCluster(t, 3, withStore(newFaultyStore))
 		c.write("a")
 		full := c.leader()
 		full.store.(*faultyStore).err.Store(syscall.ENOSPC)
@@ -159,7 +159,7 @@ func TestFullDiskStepsDownAndGoesOn(t *testing.T) {
 func TestFailedWriteStopsTheNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, on(newFaultyStore))
+		c := newCluster(t, 3, withStore(newFaultyStore))
 		c.write("a")
 		bad := c.leader()
 		bad.store.(*faultyStore).err.Store(syscall.EIO)
@@ -175,7 +175,7 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 	})
 }
 
-// The end of a host ends its callers too.
+// Stopping a host unblocks its callers.
 func TestStopEndsWaiters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// flip changes one bit in the middle of a file, or where a text stands in it. An empty file (the
-// snapshot of a machine that has seen no entry yet) gets a byte.
+// flip flips one bit in the middle of file, or where text occurs in it. It adds a byte to an empty
+// file (the snapshot of a machine that has applied no entry yet).
 func flip(t testing.TB, file, text string) {
 	t.Helper()
 	raw, err := os.ReadFile(file)
@@ -43,15 +43,15 @@ func flip(t testing.TB, file, text string) {
 	}
 }
 
-// cutLog cuts the log so that something of it is missing.
-func cutLog(t testing.TB, dir string) {
+// truncateLog truncates the log file so that data is missing.
+func truncateLog(t testing.TB, dir string) {
 	t.Helper()
 	if err := os.Truncate(filepath.Join(dir, "raft", "log.db"), 3*int64(os.Getpagesize())); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// damaged tries to start a node and returns the damage that it finds.
+// damaged tries to start a node and returns the damage that the node reports.
 func (c *diskCluster) damaged(name string) *logstore.DamageError {
 	c.t.Helper()
 	_, err := c.tryStart(name)
@@ -66,8 +66,8 @@ func (c *diskCluster) quarantine(name string, damage *logstore.DamageError, time
 	return Quarantine(context.Background(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: c.dir(name), Damage: damage, Network: transport.TCP(), Timeout: timeout, step: step})
 }
 
-// remembered waits until a node has written down where the others are.
-func (c *diskCluster) remembered(name string) {
+// awaitSavedPeers waits until a node has saved the addresses of the other nodes.
+func (c *diskCluster) awaitSavedPeers(name string) {
 	c.t.Helper()
 	eventually(c.t, "the places of the others", time.Minute, func() bool {
 		return len(c.nodes[name].dir.current().Peers) == len(c.nodes)-1
@@ -76,7 +76,7 @@ func (c *diskCluster) remembered(name string) {
 
 var errCrash = errors.New("the process ends here")
 
-// crashAt ends the process once at a step; "" is no crash.
+// crashAt returns a hook that simulates one crash at the named step, or none for "".
 func crashAt(at string) func(string) error {
 	return func(name string) error {
 		if name == at {
@@ -90,11 +90,11 @@ func TestDamagedNodeComesBackAsAnother(t *testing.T) {
 	t.Parallel()
 	harm := map[string]func(t testing.TB, dir string){
 		"a flipped bit in an entry":    func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "raft", "log.db"), "entry-0010") },
-		"a truncated log":              cutLog,
+		"a truncated log":              truncateLog,
 		"no snapshot can be read":      func(t testing.TB, dir string) { flipSnapshots(t, dir) },
-		"crash before it is noted":     cutLog,
-		"crash before the rename":      cutLog,
-		"crash right after the rename": cutLog,
+		"crash before it is noted":     truncateLog,
+		"crash before the rename":      truncateLog,
+		"crash right after the rename": truncateLog,
 	}
 	crash := map[string]string{
 		"crash before it is noted": stepProved, "crash before the rename": stepLeaving, "crash right after the rename": stepMoved,
@@ -106,13 +106,13 @@ func TestDamagedNodeComesBackAsAnother(t *testing.T) {
 			if strings.Contains(name, "snapshot") {
 				tune = func(c *Config) { c.SnapshotBytes, c.SnapshotInterval, c.TrailingLogs = 400, 50*time.Millisecond, 1 }
 			}
-			comesBack(t, newDiskCluster(t, 3, tunedDisk(tune)), damage, crash[name])
+			checkRejoins(t, newDiskCluster(t, 3, withDiskConfig(tune)), damage, crash[name])
 		})
 	}
 }
 
-// flipSnapshots damages every snapshot that is complete; what was being written when the node was
-// killed ends in ".tmp", may be empty, and is none.
+// flipSnapshots corrupts every complete snapshot. It skips directories ending in ".tmp", which were
+// being written when the node was killed and may be empty.
 func flipSnapshots(t testing.TB, dir string) {
 	t.Helper()
 	states, err := filepath.Glob(filepath.Join(dir, "raft", "snapshots", "*", "state.bin"))
@@ -125,13 +125,13 @@ func flipSnapshots(t testing.TB, dir string) {
 	}
 }
 
-// comesBack damages the node that leads, lets it come back with a crash on the way, and expects
-// that it is another voter with all of the history.
-func comesBack(t *testing.T, c *diskCluster, damage func(testing.TB, string), crash string) {
+// checkRejoins damages the leader, lets it rejoin with a crash along the way, and checks that it
+// becomes a new voter with the full history.
+func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string), crash string) {
 	c.write(0, 60)
 	victim, v := c.leader()
 	old := v.host.ID()
-	c.remembered(victim)
+	c.awaitSavedPeers(victim)
 	if c.tune != nil {
 		eventually(t, "a snapshot", time.Minute, func() bool { return v.host.Stats().SnapshotIndex > 0 })
 	}
@@ -183,14 +183,14 @@ func neverAgain(t *testing.T, dir string) {
 	if err == nil {
 		n.stop()
 	}
-	isDamage(t, err)
+	checkDamage(t, err)
 }
 
-// A node that finds the damage while it runs comes back in the same way.
+// A node that detects the damage while running rejoins in the same way.
 func TestDamageFoundWhileRunning(t *testing.T) {
 	t.Parallel()
 	found := make(chan error, 1)
-	c := newDiskCluster(t, 3, tunedDisk(func(cfg *Config) {
+	c := newDiskCluster(t, 3, withDiskConfig(func(cfg *Config) {
 		cfg.Fatal = func(err error) {
 			select {
 			case found <- err:
@@ -201,7 +201,7 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 	c.write(0, 10)
 	victim, v := c.leader()
 	old := v.host.ID()
-	c.remembered(victim)
+	c.awaitSavedPeers(victim)
 	v.host.halt(&logstore.DamageError{File: v.host.store.File(), Reason: "entry 5 does not fit its checksum"})
 	var damage *logstore.DamageError
 	if err := <-found; !errors.As(err, &damage) {
@@ -221,17 +221,17 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 	})
 }
 
-// Two of three: what is left of the log is all there is.
+// With two of three nodes damaged, what remains of the log cannot be replaced.
 func TestTwoDamagedNodesStayDown(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
 	c.write(0, 20)
 	for _, name := range []string{"n1", "n2"} {
-		c.remembered(name)
+		c.awaitSavedPeers(name)
 	}
 	for _, name := range []string{"n1", "n2"} {
 		c.kill(name)
-		cutLog(t, c.dir(name))
+		truncateLog(t, c.dir(name))
 	}
 	for _, name := range []string{"n1", "n2"} {
 		damage := c.damaged(name)
@@ -247,7 +247,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	}
 }
 
-// tree lists what is in a directory and in its raft/.
+// tree lists the contents of dir and of its raft subdirectory.
 func tree(t *testing.T, dir string) (out []string) {
 	t.Helper()
 	for _, pattern := range []string{"*", "raft/*"} {
@@ -260,17 +260,17 @@ func tree(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// The others have moved meanwhile, all but one: it says where they are.
+// All other nodes but one have changed their addresses, and that one supplies the new addresses.
 func TestDamagedNodeFindsThoseThatMoved(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
 	c.write(0, 5)
-	c.remembered("n2")
+	c.awaitSavedPeers("n2")
 	c.kill("n2")
 	c.kill("n1")
 	c.start("n1") // on another port
 	c.write(5, 10)
-	cutLog(t, c.dir("n2"))
+	truncateLog(t, c.dir("n2"))
 	if err := c.quarantine("n2", c.damaged("n2"), 20*time.Second, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +309,7 @@ func TestQuarantineIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := written(t, 3)
+			dir := dirWithEntries(t, 3)
 			if tc.prepare != nil {
 				tc.prepare(t, dir)
 			}
@@ -353,8 +353,8 @@ func TestFewDamagedLogsAreKept(t *testing.T) {
 	}
 }
 
-// Only a leader can prove that the cluster does without a node, and only while a majority of all
-// voters stores what it commits and nothing answers as that node.
+// Only a leader can prove that the cluster works without a node, and only while a majority of all
+// voters stores its commits and nothing answers as that node.
 func TestProofOfAHealthyQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A peer that is off is told of once a minute, and each by itself. One that was started again is
-// not told of.
+// Each unreachable peer is logged separately, once a minute. A peer that was restarted is not
+// logged.
 func TestUnreachablePeersAreToldOfSeldom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestUnreachablePeersAreToldOfSeldom(t *testing.T) {
 	})
 }
 
-// A connection that ends is no error, other bytes than those of Raft are.
+// A closed connection is not an error, but data that is not Raft's protocol is.
 func TestEndedConnectionsAreNoErrors(t *testing.T) {
 	t.Parallel()
 	for err, told := range map[error]bool{

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// replacement adds a node that says that it once had the given ids.
+// replacement adds a node that claims the given former IDs.
 func (c *testCluster) replacement(name string, former ...string) *testNode {
 	n := c.add(name)
 	n.dir.lineage.Former = former
@@ -20,7 +20,7 @@ func (c *testCluster) replacement(name string, former ...string) *testNode {
 	return n
 }
 
-// watchVoters fails when there are ever fewer voters than least, until the test ends it.
+// watchVoters fails the test if the number of voters drops below minimum before stop is called.
 func (c *testCluster) watchVoters(minimum int) (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -58,8 +58,8 @@ func (c *testCluster) isRemoved(id string) bool {
 	return c.removed[id]
 }
 
-// An id that was given up leaves at once, the new one votes in its place, and the old one never
-// comes back.
+// An abandoned ID is removed immediately, the new ID votes in its place, and the old one never
+// rejoins.
 func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
 			return slices.Equal(c.serverNames(), []string{"n0", "n1", "n3"}) && c.voterCount() == 3 && c.isRemoved("n2")
 		})
 		c.write("b")
-		// Late: the old one, were it to come back all the same, is sent away.
+		// If the old node returns later anyway, it is refused.
 		old.start()
 		eventually(t, "the sentence", time.Minute, func() bool { return len(old.fatals()) == 1 })
 		if got := old.fatals()[0].Error(); !strings.Contains(got, "was removed") {
@@ -85,7 +85,7 @@ func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
 	})
 }
 
-// Claims that must not be believed.
+// False claims of a former ID must be ignored.
 func TestFalseClaimsChangeNothing(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -122,7 +122,7 @@ func TestFalseClaimsChangeNothing(t *testing.T) {
 	}
 }
 
-// One that gossip does not see, but that answers, lives.
+// A node that is missing from gossip but responds counts as alive.
 func TestClaimOfANodeThatGossipLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -140,9 +140,9 @@ func TestClaimOfANodeThatGossipLost(t *testing.T) {
 	})
 }
 
-// Nodes give their ids up, one after the other, while leaders are killed at every moment:
-// acknowledged writes stay, the voters are never fewer than two, and in the end only the
-// replacements are left.
+// Nodes abandon their IDs one after another while leaders are killed at arbitrary times.
+// Acknowledged writes survive, there are always at least two voters, and only the replacements
+// remain in the end.
 func TestChurnOfIdentities(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(2) {
@@ -154,7 +154,7 @@ func TestChurnOfIdentities(t *testing.T) {
 }
 
 func churnIdentities(t *testing.T, rng *rand.Rand) {
-	c := newCluster(t, 3, voters(3), tuned(func(cfg *Config) { cfg.StableFor = 3 * time.Second }))
+	c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.StableFor = 3 * time.Second }))
 	defer c.watchVoters(2)()
 	var want []string
 	put := func() {
@@ -169,7 +169,7 @@ func churnIdentities(t *testing.T, rng *rand.Rand) {
 		old.kill()
 		put()
 		alive[k] = c.replacement(fmt.Sprint("h", i), append(slices.Clone(old.dir.lineage.Former), old.name)...)
-		for range rng.Intn(5) { // the leader ends in the middle of it
+		for range rng.Intn(5) { // kill the leader during the replacement
 			time.Sleep(time.Duration(rng.Intn(2000)) * time.Millisecond)
 			l := c.leader()
 			l.kill()

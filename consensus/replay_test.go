@@ -23,7 +23,7 @@ func TestLacks(t *testing.T) {
 		what string
 		log  progress
 		seen progress
-		want string // a part of it; "" = nothing is lacking
+		want string // a substring; "" if nothing is missing
 	}{
 		{"nothing was seen", log, progress{}, ""},
 		{"just that", log, log, ""},
@@ -40,7 +40,7 @@ func TestLacks(t *testing.T) {
 	}
 }
 
-// What was seen of a server only grows and outlives the process.
+// The recorded progress of a server only grows, and survives a restart.
 func TestProgressTable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -76,16 +76,16 @@ func TestProgressTable(t *testing.T) {
 	})
 }
 
-// rolledBack makes a cluster of three with 30 entries of which n2's directory knows the first ten,
-// because it was put back from a copy after n1 had seen it live on. All nodes are down. It returns
-// n2's id, and where the ends of nodes that halt arrive.
+// rolledBack creates a three-node cluster with 30 entries. n2's directory has only the first ten,
+// because it was restored from a copy after n1 had recorded its later progress. All nodes are down.
+// It returns n2's ID and a channel that receives the errors of nodes that halt.
 func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
 	halts = make(chan error, 3)
-	c = newDiskCluster(t, 3, tunedDisk(func(cfg *Config) { cfg.Fatal = func(err error) { halts <- err } }))
+	c = newDiskCluster(t, 3, withDiskConfig(func(cfg *Config) { cfg.Fatal = func(err error) { halts <- err } }))
 	t.Cleanup(c.stop)
 	c.write(0, 10)
 	old = c.nodes["n2"].host.ID()
-	c.remembered("n2")
+	c.awaitSavedPeers("n2")
 	c.kill("n2")
 	copied := filepath.Join(c.root, "copy")
 	if err := os.CopyFS(copied, os.DirFS(c.dir("n2"))); err != nil {
@@ -105,7 +105,7 @@ func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
 	return c, old, halts
 }
 
-// awaitDamage expects that a node halts because its log is older than what was seen of it.
+// awaitDamage waits for a node to halt because its log is older than its recorded progress.
 func awaitDamage(t *testing.T, halts chan error) *logstore.DamageError {
 	t.Helper()
 	var damage *logstore.DamageError
@@ -120,7 +120,7 @@ func awaitDamage(t *testing.T, halts chan error) *logstore.DamageError {
 	return damage
 }
 
-// A voter that was put back must not elect, with one that was down, a leader without what a
+// A rolled-back voter and a voter that was down must not elect a leader that lacks entries that a
 // majority had stored.
 func TestRolledBackVoterTakesNoPart(t *testing.T) {
 	t.Parallel()
@@ -149,8 +149,8 @@ func TestRolledBackVoterTakesNoPart(t *testing.T) {
 	}
 }
 
-// With one of three voters gone the other two start again together, without it; until then the
-// first neither asks for votes nor gives any.
+// With one of three voters gone, the other two restart and become active together. Until then the
+// first neither requests nor grants votes.
 func TestTwoOfThreeBecomeActive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -186,8 +186,7 @@ func TestTwoOfThreeBecomeActive(t *testing.T) {
 	})
 }
 
-// A node that was away while all other voters that it knows were replaced hears those that vote
-// now.
+// A node that was down while all other voters known to it were replaced accepts the current voters.
 func TestBecomesActiveAmongStrangers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -209,7 +208,7 @@ func TestBecomesActiveAmongStrangers(t *testing.T) {
 	})
 }
 
-// A node that takes no part confirms no leader and proves nothing to one that is damaged.
+// A passive node confirms no leader and gives no proof to a damaged node.
 func TestPassiveVoterConfirmsNothing(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
@@ -226,8 +225,8 @@ func TestPassiveVoterConfirmsNothing(t *testing.T) {
 	}
 }
 
-// A voter that waits for others to answer, for however long, does not collect the calls of the one
-// that is there.
+// However long a voter waits for the others to respond, it does not accumulate connections from the
+// one that is up.
 func TestPassiveVoterKeepsFewConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A node that created a cluster and is alone in it finds the older cluster, and only that way
-// round.
+// A node that created a cluster and is its only member detects the older cluster, but not vice
+// versa.
 func TestOlderCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

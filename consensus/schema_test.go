@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// olderMachine is a machine of a program that does not understand the newest snapshot.
+// olderMachine is the machine of an older build that cannot read the newest snapshot.
 type olderMachine struct {
 	*listMachine
 	restored int
@@ -25,8 +25,8 @@ func (m *olderMachine) Restore(r io.Reader) error {
 	return m.listMachine.Restore(r)
 }
 
-// TestOlderProgramStopsAndDamagesNothing: a snapshot that the program does not understand is not a
-// damaged one. Raft would silently take the snapshot before it.
+// A snapshot that the build cannot read is not treated as damaged. Raft would silently fall back to
+// the previous snapshot.
 func TestOlderProgramStopsAndDamagesNothing(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")

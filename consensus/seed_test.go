@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A directory that was seeded starts alone with the state, which others that join receive; a
+// A seeded directory starts as a single node with the seeded state, which joining nodes receive. A
 // restart changes nothing.
 func TestASeededClusterGoesOn(t *testing.T) {
 	t.Parallel()
@@ -48,7 +48,7 @@ type noState struct{}
 
 func (noState) WriteTo(io.Writer) (int64, error) { return 0, errors.New("no state") }
 
-// A state that cannot be written leaves nothing that counts as one.
+// If the state cannot be written, nothing is left that could be mistaken for a state.
 func TestSeedingWithoutAStateFails(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

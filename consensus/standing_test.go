@@ -10,24 +10,24 @@ import (
 
 func TestWhatARemovalWaitsFor(t *testing.T) {
 	t.Parallel()
-	// Capitals are voters, * leads, ! does not answer, ~ is behind, - is being removed.
+	// Capitals are voters; * is the leader, ! is unresponsive, ~ is behind, - is being removed.
 	for servers, want := range map[string]RemovalStatus{
-		"A* B C x-":      Removable, // votes no more
+		"A* B C x-":      Removable, // no longer a voter
 		"A* B C X- d":    AwaitsReplacement,
 		"A* B C X-! d":   AwaitsReplacement,
 		"A* B C D X-":    Removable,
-		"A* B C X-":      AwaitsReplacement, // of four, one is about to go
+		"A* B C X-":      AwaitsReplacement, // one of the four is about to be removed
 		"A* B X-":        Removable,
 		"A* B X-!":       Removable,
 		"A* B! X-":       AwaitsMajority,
 		"A* B! X- d":     AwaitsReplacement,
 		"A* B! X- d-":    AwaitsMajority,
-		"A* B X- d!":     Removable, // one that does not answer is no replacement
+		"A* B X- d!":     Removable, // an unresponsive node is not a replacement
 		"A* B X- d~":     AwaitsReplacement,
 		"X*-":            AwaitsMajority,
 		"X*- b":          AwaitsReplacement,
 		"X*- B":          AwaitsReplacement,
-		"X*- B C":        AwaitsReplacement, // hands the lead over first
+		"X*- B C":        AwaitsReplacement, // transfers leadership first
 		"A* B C D! X-":   Removable,
 		"A* B C! D! X-":  AwaitsMajority,
 		"A* B C! D! X-!": AwaitsMajority,
@@ -51,8 +51,8 @@ func (c *testCluster) leave(ids ...string) {
 	}
 }
 
-// A voter that a person has removed is replaced without waiting for its silence, dead or alive,
-// leader or not, and there are never fewer voters than before.
+// A voter that an operator has removed is replaced without waiting for a timeout, whether it is
+// dead or alive, leader or follower. The number of voters never drops.
 func TestLeavingVoterIsReplacedAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, which := range map[string]func(c *testCluster) (leaves *testNode, dead bool){
@@ -63,7 +63,7 @@ func TestLeavingVoterIsReplacedAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t, 3, voters(3), tuned(func(cfg *Config) { cfg.ReplaceAfter = time.Hour }))
+				c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.ReplaceAfter = time.Hour }))
 				c.write("a")
 				leaves, dead := which(c)
 				c.add("n3").start()
@@ -104,8 +104,8 @@ func TestOnlyVoterIsReplaced(t *testing.T) {
 	})
 }
 
-// Machines are replaced one after the other as fast as they leave: there is a majority at each
-// moment.
+// Machines are replaced one after another as fast as they leave, and there is a quorum at all
+// times.
 func TestReplaceAllOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -135,7 +135,8 @@ func TestReplaceAllOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// A new leader tells which voters have answered it: the one that died before it is not among them.
+// A new leader reports which voters have responded to it. The dead previous leader is not among
+// them.
 func TestNewLeaderHasNotHeardTheDeadOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Two of three nodes are gone for good. The third one goes on alone with all that it has, and a
-// node of the old cluster that turns up later joins it as a new replica.
+// Two of three nodes are permanently lost. The third continues alone with all its data, and a node
+// of the old cluster that returns later joins it as a new replica.
 func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
@@ -81,7 +81,7 @@ func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
 	eventually(t, "the old node has all", time.Minute, func() bool { return cmp.Equal(want, joined.machine.snapshot()) })
 }
 
-// A process that ends behind the point of no return leaves the rest to the next start.
+// If the process dies after the point of no return, the next start completes the succession.
 func TestAnInterruptedSuccessionIsFinishedAtTheNextStart(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
@@ -121,8 +121,8 @@ func TestAnInterruptedSuccessionIsFinishedAtTheNextStart(t *testing.T) {
 	}
 }
 
-// A second recovery that was not finished, because its process ended or its disk was full, leaves
-// the node as it was.
+// A second recovery that did not finish, because of a crash or a full disk, leaves the node
+// unchanged.
 func TestAnAbandonedSuccessionChangesNothing(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)

@@ -14,7 +14,7 @@ func TestWhoNeedsAToken(t *testing.T) {
 		{Config{Bind: "0.0.0.0"}, true},
 		{Config{Bind: "10.0.0.1", Insecure: true}, false},
 		{Config{Bind: "10.0.0.1", BehindProxy: []string{"10.0.0.2"}}, true},
-		{Config{BehindProxy: []string{"127.0.0.1"}}, true}, // the proxy lets others in
+		{Config{BehindProxy: []string{"127.0.0.1"}}, true}, // the proxy admits remote clients
 	} {
 		if got := tt.config.secured(); got != tt.want {
 			t.Errorf("%+v: secured is %v", tt.config, got)

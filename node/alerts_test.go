@@ -35,7 +35,7 @@ func TestAlertsOfAllWorkspacesFindTheirWorkflow(t *testing.T) {
 	}
 }
 
-// A receiver that refuses notices gets them from the next leader, with the same id.
+// A receiver that refuses notifications gets them again from the next leader, with the same ID.
 func TestTheNextLeaderDeliversNotices(t *testing.T) {
 	t.Parallel()
 	refused, taken := make(chan string, 100), make(chan string, 100)
@@ -56,7 +56,7 @@ func TestTheNextLeaderDeliversNotices(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	do := func(r scheduler.Request) {
-		if reply, err := decided(ctx, nodes[0], r); err != nil || reply.Err != nil {
+		if reply, err := decideWithRetry(ctx, nodes[0], r); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 	}
@@ -84,8 +84,8 @@ func TestTheNextLeaderDeliversNotices(t *testing.T) {
 	}
 }
 
-// TestNoticesExplainFailures: a notice has the call in which the error was raised, what it printed
-// last, and the page of the run.
+// A notification contains the call that raised the error, its last output, and a link to the run in
+// the web UI.
 func TestNoticesExplainFailures(t *testing.T) {
 	t.Parallel()
 	came := make(chan scheduler.NotificationContent, 1)
@@ -111,7 +111,7 @@ def report():
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	to := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
-	if reply, err := decided(ctx, n, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: to}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(ctx, n, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: to}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	submit(t, n, "nightly", "report")

@@ -24,7 +24,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// A node leaves for good, another one comes: what the first held has as many copies as before.
+// When a node leaves permanently and another joins, the first node's blobs regain their number of
+// copies.
 func TestCopiesFollowTheMembers(t *testing.T) {
 	t.Parallel()
 	alone := func(c *Config) { c.repairGrace = 100 * time.Millisecond }
@@ -64,7 +65,7 @@ func TestCopiesFollowTheMembers(t *testing.T) {
 	})
 }
 
-// What two real nodes hold is listed and removed over the wire.
+// Blobs on two real nodes are listed and removed over the network.
 func TestNodesCollectOverTheWire(t *testing.T) {
 	t.Parallel()
 	first := startNode(t, "a", func(*Config) {})
@@ -99,14 +100,14 @@ func TestNodesCollectOverTheWire(t *testing.T) {
 	}
 }
 
-// A node that has lost a value reads it from the archive, and has it again.
+// A node that has lost a value reads it from the archive and stores it again.
 func TestWhatNoNodeHasIsInTheArchive(t *testing.T) {
 	s3test.New(t)
 	n := startNode(t, "one", func(c *Config) { c.BlobArchive, c.syncInterval = "s3://bucket", 20*time.Millisecond })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
-	value := argument(t, n, text)
+	value := blobArgument(t, n, text)
 	for {
 		r, err := n.blobJobs.Buckets.Get(ctx, value.BlobKey)
 		if err == nil {
@@ -158,8 +159,8 @@ func TestPlacesOfBlobsAreChecked(t *testing.T) {
 	}
 }
 
-// argument makes a value that is a blob, and a run that has it as its argument.
-func argument(t *testing.T, n *Node, text []byte) state.Value {
+// blobArgument stores text as a blob value and submits a run with that value as its argument.
+func blobArgument(t *testing.T, n *Node, text []byte) state.Value {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -174,23 +175,23 @@ func argument(t *testing.T, n *Node, text []byte) state.Value {
 		}
 		return workspace != ""
 	})
-	reply, err := decided(ctx, n, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t", Arguments: []state.Value{value}})
+	reply, err := decideWithRetry(ctx, n, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t", Arguments: []state.Value{value}})
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	return value
 }
 
-// contents reads a blob through a node.
-func contents(t *testing.T, n *Node, key string) ([]byte, error) {
+// readBlob reads a blob through a node.
+func readBlob(t *testing.T, n *Node, key string) ([]byte, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	return blob.Content(ctx, n.blobs, key, 1<<20)
 }
 
-// A value goes to the store, the nodes drop it once its leases are over, each reads it again, and
-// repairs leave it where it is.
+// A value is uploaded to the store, and the nodes drop it once its leases expire. Each node can
+// still read it, and repair leaves it in the store.
 func TestValuesLiveInTheStore(t *testing.T) {
 	store := s3test.New(t)
 	var nodes []*Node
@@ -204,7 +205,7 @@ func TestValuesLiveInTheStore(t *testing.T) {
 	}
 	testkit.Eventually(t, 30*time.Second, "all vote", func() bool { return len(nodes[2].host.Servers()) == 3 && len(nodes[0].members.Others()) == 2 })
 	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
-	key := argument(t, nodes[0], text).BlobKey
+	key := blobArgument(t, nodes[0], text).BlobKey
 	on := func() (count int) {
 		for _, n := range nodes {
 			if has, err := n.local.Has(t.Context(), key); err != nil {
@@ -236,7 +237,7 @@ func TestValuesLiveInTheStore(t *testing.T) {
 		t.Errorf("read by one node, it is on %d", on())
 	}
 	for _, n := range nodes {
-		if got, err := contents(t, n, key); err != nil || !bytes.Equal(got, text) {
+		if got, err := readBlob(t, n, key); err != nil || !bytes.Equal(got, text) {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
 	}
@@ -253,8 +254,8 @@ func TestValuesLiveInTheStore(t *testing.T) {
 	}
 }
 
-// While a node of the mesh has no such store, or another, nothing is dropped: it could not be read
-// there.
+// While any node of the mesh has no store or a different one, nothing is dropped, because that node
+// could not read it.
 func TestNothingIsDroppedThatANodeCouldNotRead(t *testing.T) {
 	s3test.New(t)
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, time.Hour })
@@ -271,15 +272,15 @@ func TestNothingIsDroppedThatANodeCouldNotRead(t *testing.T) {
 	}
 }
 
-// A store that is away stops no writer, and what is on the nodes is read.
+// An unavailable store blocks no writer, and blobs on the nodes remain readable.
 func TestAStoreThatIsAwayStopsNobody(t *testing.T) {
 	store := s3mem.New() // without the bucket
 	srv := s3test.Serve(t, store)
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 20*time.Millisecond })
 	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
-	value := argument(t, n, text)
+	value := blobArgument(t, n, text)
 	n.local.Age(blob.Lease)
-	if got, err := contents(t, n, value.BlobKey); err != nil || !bytes.Equal(got, text) {
+	if got, err := readBlob(t, n, value.BlobKey); err != nil || !bytes.Equal(got, text) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	if err := store.CreateBucket("bucket"); err != nil {

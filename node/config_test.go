@@ -52,8 +52,8 @@ func TestConfigSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// A node that starts again without --join and --bind listens where the members that it knows can
-// reach it.
+// A node that restarts without --join and --bind listens on an address that its known members can
+// reach.
 func TestBindAddress(t *testing.T) {
 	t.Parallel()
 	own := "127.0.0.1"

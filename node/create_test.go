@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
-// A first machine that has lost its data directory is started with its old command line: it returns
-// to its mesh. If it has created a second mesh already, it stops and says why.
+// The first machine loses its data directory and restarts with its old command line: it rejoins its
+// mesh. If it has already created a second mesh, it stops with an explanation.
 func TestOneMeshAfterTheFirstMachineLostItsDisk(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()

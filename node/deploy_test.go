@@ -16,8 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
-// packed makes a bundle, whatever it is given.
-func packed(t *testing.T, heads ...tar.Header) []byte {
+// rawBundle builds a bundle from the headers without validating them.
+func rawBundle(t *testing.T, heads ...tar.Header) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	to := tar.NewWriter(&out)
@@ -45,23 +45,23 @@ func packed(t *testing.T, heads ...tar.Header) []byte {
 	return zip.EncodeAll(out.Bytes(), nil)
 }
 
-// TestWhatIsWrongWithADeployment: whatever a client can mend, it is told in a sentence.
+// Every problem that a client can fix is reported with an explanatory message.
 func TestWhatIsWrongWithADeployment(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "one", func(c *Config) {})
 	testkit.Eventually(t, 30*time.Second, "it has a workspace", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
-	code := func(text string) []byte { return packed(t, tar.Header{Name: "shop.py", Linkname: text}) }
+	code := func(text string) []byte { return rawBundle(t, tar.Header{Name: "shop.py", Linkname: text}) }
 	good := code("from coflux import task\n\n@task()\ndef pay(): ...\n")
 	for name, tt := range map[string]struct {
 		bundle      []byte
 		environment string
 		says        string
 	}{
-		"a path that leads out": {packed(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which leads out`},
-		"a link that leads out": {packed(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle leads out`},
+		"a path that leads out": {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which leads out`},
+		"a link that leads out": {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle leads out`},
 		"half of it":            {good[:len(good)/2], "null", "damaged"},
 		"no bundle":             {[]byte("import coflux"), "null", "damaged"},
-		"without the module":    {packed(t, tar.Header{Name: "other.py"}), "null", "shop"},
+		"without the module":    {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},
 		"a fault in the code":   {code("def pay(:"), "null", "shop.py"},
 		"it ends the process":   {code("import os; os._exit(3)"), "null", "shop"},
 		"it exits":              {code("raise SystemExit(3)"), "null", "shop"},

@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
-// deployVersion deploys a module shop whose helper says the version, through a node.
+// deployVersion deploys, through n, a module shop whose helper contains the version.
 func deployVersion(t *testing.T, n *Node, version, expects string) (*client.Client, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -55,15 +55,15 @@ def flow(pause):
 
 func workspaceOf(t *testing.T, n *Node) string {
 	t.Helper()
-	view, err := patiently(t.Context(), n.router.Linear)
+	view, err := retryUntilLeader(t.Context(), n.router.Linear)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return view.WorkspaceByName("default", "default").ID
 }
 
-// Nodes without modules of their own serve what is deployed, also those that join later; runs keep
-// the version that they began with.
+// Nodes without modules of their own serve deployed code, including nodes that join later. Runs
+// keep the version that they started with.
 func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	t.Parallel()
 	var nodes []*Node
@@ -122,14 +122,14 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	if r := <-slow; r.Type != state.ResultValue || string(r.Value.Data) != "[1,1,1]" {
 		t.Errorf("the run that began with version 1 gave %v %+v %+v", r.Type, r.Error, r.Value)
 	}
-	if err := nodes[2].Stop(context.Background()); err != nil { // through which version 2 was deployed
+	if err := nodes[2].Stop(context.Background()); err != nil { // the node that version 2 was deployed through
 		t.Fatal(err)
 	}
 	is(nodes[3], "[2,2,2]")
 }
 
-// A node that serves another workspace has one that serves this one try the code. Without such a
-// node, nothing runs it.
+// A node that serves another workspace delegates the trial import to a node that serves this one.
+// Without such a node, the code is not run.
 func TestCodeIsTriedWhereItIsServed(t *testing.T) {
 	t.Parallel()
 	a := startNode(t, "a", func(*Config) {})
@@ -155,8 +155,8 @@ func TestCodeIsTriedWhereItIsServed(t *testing.T) {
 	}
 }
 
-// If the client of a deployment goes away, the import that it waits for ends. The same code can be
-// deployed again.
+// If the client of a deployment disconnects, the import that it waits for is cancelled. The same
+// code can be deployed again.
 func TestAnImportEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
@@ -211,7 +211,7 @@ def flow(): pass
 	}
 }
 
-// What a crash has left of Python environments goes when the node has started.
+// Python environments left over from a crash are removed after the node starts.
 func TestEnvironmentsOfACrashAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a")

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// While too few voters have room the leader begins nothing new; the rest is decided.
+// While too few voters have disk space, the leader refuses new work but decides other requests.
 func TestNothingNewIsBegunWithoutRoom(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(c *Config) { c.DiskReserve = "1PiB" })
@@ -28,7 +28,7 @@ func TestNothingNewIsBegunWithoutRoom(t *testing.T) {
 		}
 	}
 	for _, r := range []scheduler.Request{&scheduler.SubmitRun{}, &scheduler.RerunStep{}, &scheduler.Asked{Request: &scheduler.SubmitRun{}}} {
-		for err := do(r); err == nil || err.Code != scheduler.CodeDiskFull; err = do(r) { // until the leader has looked
+		for err := do(r); err == nil || err.Code != scheduler.CodeDiskFull; err = do(r) { // until the leader has checked the disks
 			if !clock.Pause(ctx, 20*time.Millisecond) {
 				t.Fatalf("something new may begin: %v", err)
 			}

@@ -14,8 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// The program that installs packages comes with a deployment, so it gets no more rights than tasks
-// have.
+// The package installer comes with a deployment, so it gets no more privileges than tasks have.
 func TestTheUserOfTasksInstallsPackages(t *testing.T) {
 	user, err := confine.FindUser("nobody")
 	if err != nil {

@@ -55,9 +55,9 @@ func BenchmarkMillionRuns(b *testing.B) {
 		}
 		b.ReportMetric(float64(size)/(1<<20), "MiB-snapshot")
 		base := "http://" + n.HTTPAddress()
-		b.ReportMetric(answered(b, base+"/api/runs?limit=50&workspaceId="+workspace), "ms/list")
-		b.ReportMetric(answered(b, base+"/topics/workspaces/"+workspace+"/runs/"+benchRun(0)), "ms/oldest")
-		b.ReportMetric(answered(b, base+"/topics/workspaces/"+workspace+"/runs/"+benchRun(runs-1)), "ms/newest")
+		b.ReportMetric(responseMillis(b, base+"/api/runs?limit=50&workspaceId="+workspace), "ms/list")
+		b.ReportMetric(responseMillis(b, base+"/topics/workspaces/"+workspace+"/runs/"+benchRun(0)), "ms/oldest")
+		b.ReportMetric(responseMillis(b, base+"/topics/workspaces/"+workspace+"/runs/"+benchRun(runs-1)), "ms/newest")
 		if err := n.Stop(context.Background()); err != nil {
 			b.Fatal(err)
 		}
@@ -93,17 +93,17 @@ func BenchmarkRunLists(b *testing.B) {
 		{"other-workflow", runs + "&workflow=never"}, {"cancelled-ever", runs + "&status=cancelled"},
 		{"workflows", base + "/topics/workspaces/" + workspace + "/workflows"},
 	} {
-		first := answered(b, list.url)
+		first := responseMillis(b, list.url)
 		best := first
 		for range 10 {
-			best = min(best, answered(b, list.url))
+			best = min(best, responseMillis(b, list.url))
 		}
 		b.Logf("%-15s %6.1f ms, then %5.1f ms", list.name, first, best)
 	}
 }
 
-// answered is how long a request takes when it was not asked before, in milliseconds.
-func answered(b *testing.B, url string) float64 {
+// responseMillis returns the latency in milliseconds of a request that was not made before.
+func responseMillis(b *testing.B, url string) float64 {
 	b.Helper()
 	began := time.Now()
 	res, err := http.Get(url)
@@ -120,8 +120,8 @@ func answered(b *testing.B, url string) float64 {
 
 func benchRun(i int) string { return fmt.Sprintf("R%07d", i) }
 
-// manyRuns makes a data directory with so many archived runs, a second apart, and live ones, which
-// wait for a node.
+// manyRuns creates a data directory with the given numbers of archived runs, one second apart, and
+// of live runs, which wait for a node.
 func manyRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 	b.Helper()
 	blobs := filepath.Join(filepath.Dir(dir), "packs")
@@ -179,7 +179,7 @@ func manyRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 	return workspace
 }
 
-// benchRows are those of a run of a workflow that called one task.
+// benchRows returns the rows of a run whose workflow called one task.
 func benchRows(b *testing.B, workspace, run string, at int64) (rows []state.Effect) {
 	b.Helper()
 	value := &state.Value{Data: []byte(`"Hello, Joe!"`)}
@@ -202,7 +202,7 @@ func benchRows(b *testing.B, workspace, run string, at int64) (rows []state.Effe
 	return rows
 }
 
-// commit puts a row.
+// commit writes a row to the store.
 func commit(b *testing.B, store *state.Store, row state.Row) {
 	b.Helper()
 	scratch := store.Scratch()

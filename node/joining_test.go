@@ -21,22 +21,22 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// joinToken has a node make a token.
+// joinToken creates a join token through n.
 func joinToken(t *testing.T, n *Node, uses int) string {
 	t.Helper()
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Mesh())
-	if reply, err := decided(t.Context(), n, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(t.Context(), n, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	return token.Text()
 }
 
-// TestJoinByToken has machines join that know a token and no secret.
+// TestJoinByToken joins machines that have a token but not the secret.
 func TestJoinByToken(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
 	secrets := transport.Only(secret)
-	for range 100 { // the mesh has replaced its secret once a week for two years
+	for range 100 { // two years of weekly secret rotation
 		secrets.Past = append(secrets.Past, transport.NewSecret())
 	}
 	first := startNode(t, "first", func(c *Config) { c.Secret = secrets.Text() })
@@ -96,9 +96,9 @@ func TestJoinByToken(t *testing.T) {
 	}
 }
 
-// TestPortsRefuseStrangers calls each port with certificates that are none of the mesh, with an
-// older TLS and without it. HTTP and joining ask for a token instead of a certificate, so there a
-// stranger gets a connection, and nothing through it.
+// TestPortsRefuseStrangers connects to each port with foreign certificates, with an older TLS
+// version and without TLS. HTTP and joining require a token instead of a certificate, so there an
+// unauthenticated client can connect but gets no access.
 func TestPortsRefuseStrangers(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "first", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
@@ -147,8 +147,7 @@ func TestPortsRefuseStrangers(t *testing.T) {
 	}
 }
 
-// TestReplacedDiskCreatesNoMesh: the first machine lost its disk and with it the secret, and is
-// started with its old command line.
+// The first machine loses its disk, including the secret, and restarts with its old command line.
 func TestReplacedDiskCreatesNoMesh(t *testing.T) {
 	t.Parallel()
 	lost := startNode(t, "first", func(c *Config) { c.Secret = transport.NewSecret().Text() })

@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// scrape reads all figures of a node as Prometheus does.
+// scrape reads all metrics of a node as Prometheus does.
 func scrape(t *testing.T, n *Node) map[string]*dto.MetricFamily {
 	t.Helper()
 	reply, err := http.Get("http://" + n.HTTPAddress() + "/metrics")
@@ -36,7 +36,7 @@ func scrape(t *testing.T, n *Node) map[string]*dto.MetricFamily {
 	return families
 }
 
-// total adds up a figure: its gauges, counters, or what its histograms have counted.
+// total sums a metric family's gauges, counters and sample counts.
 func total(f *dto.MetricFamily) (sum float64) {
 	for _, m := range f.GetMetric() {
 		sum += m.GetGauge().GetValue() + m.GetCounter().GetValue() + float64(m.GetHistogram().GetSampleCount()+m.GetSummary().GetSampleCount())
@@ -44,7 +44,8 @@ func total(f *dto.MetricFamily) (sum float64) {
 	return sum
 }
 
-// checkDocument: docs/metrics.md has a row for each figure, with its help, and no others.
+// checkDocument checks that docs/metrics.md has a row with the help text for each metric, and no
+// other rows.
 func checkDocument(t *testing.T, families map[string]*dto.MetricFamily) {
 	t.Helper()
 	text, err := os.ReadFile("docs/metrics.md")
@@ -78,8 +79,7 @@ func checkDocument(t *testing.T, families map[string]*dto.MetricFamily) {
 	}
 }
 
-// TestFigures: what is said of the whole mesh is the same on every node, what is said of a node
-// adds up, and all of it moves.
+// Mesh-wide metrics are the same on every node, per-node metrics add up, and all of them change.
 func TestFigures(t *testing.T) {
 	t.Parallel()
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if supervisor.Main() {
 		return
 	}
-	if err := flag.Set("test.parallel", "6"); err != nil { // the tests wait for other processes most of the time
+	if err := flag.Set("test.parallel", "6"); err != nil { // the tests mostly wait for other processes
 		panic(err)
 	}
 	code := testpython.Wrap(m).Run()
@@ -64,7 +64,7 @@ func (w testWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// module writes a Python module into a directory of its own and gives the directory.
+// module writes a Python module to a new directory and returns the directory.
 func module(t *testing.T, name, code string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -74,9 +74,9 @@ func module(t *testing.T, name, code string) string {
 	return dir
 }
 
-// patiently asks again while there is no leader, as clients do. On a busy machine, an election can
-// take longer than a node waits for it.
-func patiently[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
+// retryUntilLeader retries ask while there is no leader, as clients do. On a busy machine, an
+// election can take longer than a node waits for it.
+func retryUntilLeader[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
@@ -89,9 +89,9 @@ func patiently[T any](ctx context.Context, ask func(context.Context) (T, error))
 	}
 }
 
-// decided has the leader decide on a request, however long it takes to elect one.
-func decided(ctx context.Context, n *Node, r scheduler.Request) (scheduler.Reply, error) {
-	return patiently(ctx, func(ctx context.Context) (scheduler.Reply, error) { return n.router.Decide(ctx, r) })
+// decideWithRetry sends a request to the leader, retrying until one is elected.
+func decideWithRetry(ctx context.Context, n *Node, r scheduler.Request) (scheduler.Reply, error) {
+	return retryUntilLeader(ctx, func(ctx context.Context) (scheduler.Reply, error) { return n.router.Decide(ctx, r) })
 }
 
 // submit starts a run and waits for its outcome.
@@ -99,9 +99,10 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	// On a busy machine, the agent has not made the workspace yet. Otherwise this is refused.
-	_, _ = decided(ctx, n, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
-	view, err := patiently(ctx, n.router.Linear)
+	// On a busy machine, the agent may not have created the workspace yet. If it has, this is
+	// refused.
+	_, _ = decideWithRetry(ctx, n, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
+	view, err := retryUntilLeader(ctx, n.router.Linear)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +110,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	for _, a := range args {
 		r.Arguments = append(r.Arguments, state.Value{Data: []byte(a)})
 	}
-	reply, err := decided(ctx, n, r)
+	reply, err := decideWithRetry(ctx, n, r)
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}

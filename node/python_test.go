@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A module with an environment of its own runs in that; what Python is bound by comes from the
-// configuration too.
+// A module with its own environment runs in that environment. Python's resource limits also come
+// from the configuration.
 func TestEnvironmentAndLimits(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "own", "import resource, sys\nfrom coflux import workflow\n\n@workflow()\ndef about():\n    return [sys.prefix, resource.getrlimit(resource.RLIMIT_NOFILE)[0]]\n")

@@ -17,20 +17,20 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// do has a request decided that must not be refused.
-func do(t *testing.T, n *Node, r scheduler.Request) {
+// mustDecide sends a request to the leader and fails the test if it is refused.
+func mustDecide(t *testing.T, n *Node, r scheduler.Request) {
 	t.Helper()
-	if reply, err := decided(t.Context(), n, r); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(t.Context(), n, r); err != nil || reply.Err != nil {
 		t.Fatal(scheduler.Name(r), err, reply.Err)
 	}
 }
 
-// gone waits until a node has left the mesh as another one sees it.
-func gone(t *testing.T, seen *Node, id string) {
+// awaitRemoved waits until observer sees that the node id has left the mesh.
+func awaitRemoved(t *testing.T, observer *Node, id string) {
 	t.Helper()
 	testkit.Eventually(t, 2*time.Minute, "the node has left", func() bool {
-		m := seen.store.View().Member(id)
-		for _, s := range seen.host.Servers() {
+		m := observer.store.View().Member(id)
+		for _, s := range observer.host.Servers() {
 			if s.ID == id {
 				return false
 			}
@@ -39,7 +39,8 @@ func gone(t *testing.T, seen *Node, id string) {
 	})
 }
 
-// The first machine of a mesh of two goes: the other one has all that it had, and votes alone.
+// When the first machine of a two-node mesh is removed, the other has all its data and becomes the
+// only voter.
 func TestRemoveTheOnlyVoter(t *testing.T) {
 	t.Parallel()
 	quick := func(c *Config) { c.stableFor = time.Second }
@@ -61,8 +62,8 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	testkit.Eventually(t, time.Minute, "both are members", func() bool {
 		return second.store.View().Member(id) != nil && second.store.View().Member(second.dir.Identity().NodeID) != nil
 	})
-	do(t, second, &scheduler.RetireMember{ID: id})
-	gone(t, second, id)
+	mustDecide(t, second, &scheduler.RetireMember{ID: id})
+	awaitRemoved(t, second, id)
 	var removed *consensus.RemovedError
 	if err := first.Wait(); !errors.As(err, &removed) {
 		t.Errorf("the removed node ended with %v", err)
@@ -82,7 +83,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	})
 }
 
-// A dead node that had the only copy of a value stays a member until a person says that its disk is
+// A dead node that had the only copy of a value stays a member until an operator declares its disk
 // lost.
 func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	t.Parallel()
@@ -98,35 +99,35 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	ws := first.store.View().WorkspaceByName("default", "default").ID
-	do(t, first, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: ws, Module: "m", Target: "t",
+	mustDecide(t, first, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: ws, Module: "m", Target: "t",
 		Arguments: []state.Value{{BlobKey: key, Size: size}}})
 	last.shutdown(context.Background())
 	testkit.Eventually(t, time.Minute, "it is gone", func() bool { return len(first.members.Others()) == 1 })
-	do(t, first, &scheduler.RetireMember{ID: id, Off: true})
-	waits := func() string { return first.removal.Waiting()[id] + second.removal.Waiting()[id] } // whichever leads
+	mustDecide(t, first, &scheduler.RetireMember{ID: id, Off: true})
+	waits := func() string { return first.removal.Waiting()[id] + second.removal.Waiting()[id] } // either node may be the leader
 	testkit.Eventually(t, 3*time.Minute, "the only copy is missed", func() bool {
 		return strings.Contains(waits(), "no live node has a copy of 1 value") && strings.Contains(waits(), "--destroyed")
 	})
 	if first.store.View().Member(id).Removed {
 		t.Fatal("it was removed with the only copy")
 	}
-	do(t, first, &scheduler.RetireMember{ID: id, Destroyed: true})
-	gone(t, first, id)
+	mustDecide(t, first, &scheduler.RetireMember{ID: id, Destroyed: true})
+	awaitRemoved(t, first, id)
 }
 
-// A removal that waits can be cancelled: the node goes on as before, and the next removal begins
-// anew.
+// A pending removal can be cancelled. The node continues as before, and the next removal starts
+// from the beginning.
 func TestRemovalIsCancelled(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
 	id := n.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "it is a member", func() bool { return n.store.View().Member(id) != nil })
 	for range 2 {
-		do(t, n, &scheduler.RetireMember{ID: id}) // the only voter can never go
+		mustDecide(t, n, &scheduler.RetireMember{ID: id}) // the only voter can never be removed
 		testkit.Eventually(t, time.Minute, "it is ready to leave", func() bool {
 			return n.removal.Ready() && n.removal.Waiting()[id] != ""
 		})
-		do(t, n, &scheduler.KeepMember{ID: id})
+		mustDecide(t, n, &scheduler.KeepMember{ID: id})
 		testkit.Eventually(t, time.Minute, "it stays", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
 	}
 }

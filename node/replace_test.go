@@ -18,9 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestReplaceSecret gives three nodes a new secret while a client with an older token asks all the
-// time. Afterwards the old secret and what follows from it are worth nothing, also to a node that
-// was stopped meanwhile.
+// TestReplaceSecret rotates the secret of three nodes while a client with an older token keeps
+// sending requests. Afterwards the old secret and everything derived from it are invalid, even on a
+// node that was stopped in the meantime.
 func TestReplaceSecret(t *testing.T) {
 	t.Parallel()
 	old := transport.NewSecret()
@@ -41,7 +41,7 @@ func TestReplaceSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	lasting := trust.NewToken(trust.APIPrefix, first.Mesh)
-	if reply, err := decided(t.Context(), nodes[0], &scheduler.CreateToken{Name: "load", Hash: lasting.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(t.Context(), nodes[0], &scheduler.CreateToken{Name: "load", Hash: lasting.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	of := func(n *Node, token string) *client.Client {
@@ -67,7 +67,7 @@ func TestReplaceSecret(t *testing.T) {
 		})
 	}
 	admin, err := of(nodes[1], lasting.Text()).RotateSecret(t.Context())
-	time.Sleep(4 * time.Second) // the connections of the old secret are closed
+	time.Sleep(4 * time.Second) // connections that use the old secret are closed
 	stop()
 	load.Wait()
 	if err != nil || asked[0] < 10 || asked[1] < 10 || asked[2] < 10 {
@@ -112,8 +112,8 @@ func TestReplaceSecret(t *testing.T) {
 	}
 }
 
-// TestInterruptedReplacement asks again after the node that replaces the secret has died between
-// two steps, at the same and at another node.
+// TestInterruptedReplacement retries a secret rotation, on the same node and on another, after the
+// rotating node has died between two steps.
 func TestInterruptedReplacement(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()

@@ -32,17 +32,17 @@ func BenchmarkRestart(b *testing.B) {
 	for _, after := range []string{"killed", "stopped"} { // the first ends with a clean stop
 		b.Run(after, func(b *testing.B) {
 			for range b.N {
-				before := processorTime(b)
+				before := cpuTime(b)
 				b.ReportMetric(restart(b, dir), "s/start")
-				b.ReportMetric(processorTime(b)-before, "cpu-s/start")
+				b.ReportMetric(cpuTime(b)-before, "cpu-s/start")
 			}
 		})
 	}
 }
 
-// processorTime is what this process has used: on a busy machine it says more than the time that
-// has passed.
-func processorTime(b *testing.B) float64 {
+// cpuTime returns the CPU time that this process has used. On a busy machine it is more meaningful
+// than elapsed time.
+func cpuTime(b *testing.B) float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)
@@ -74,8 +74,8 @@ func restart(b *testing.B, dir string) (seconds float64) {
 	return seconds
 }
 
-// generate makes the log of a lone node that has finished so many runs, batch after batch, as its
-// leader would write it.
+// generate writes the log of a single node that has finished the given number of runs, in batches,
+// as its leader would.
 func generate(b *testing.B, path string, runs int) {
 	b.Helper()
 	dir, err := consensus.OpenDir(path)
@@ -113,7 +113,7 @@ func generate(b *testing.B, path string, runs int) {
 	began := time.Now()
 	w.write(runs)
 	b.Logf("%d runs written in %s", runs, time.Since(began).Round(time.Second))
-	killed := path + ".killed" // what a process leaves that is killed now
+	killed := path + ".killed" // the directory as a kill would leave it now
 	if err := os.CopyFS(killed, os.DirFS(path)); err != nil {
 		b.Fatal(err)
 	}

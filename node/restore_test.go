@@ -28,7 +28,7 @@ func TestARequestRestoresARun(t *testing.T) {
 	defer cancel()
 	decide := func(r scheduler.Request) scheduler.Answer {
 		t.Helper()
-		reply, err := decided(ctx, n, r)
+		reply, err := decideWithRetry(ctx, n, r)
 		if err != nil || reply.Err != nil {
 			t.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
 		}

@@ -16,13 +16,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// TestIdleStrangers opens many connections to each port that say nothing, or never end what they
-// begin with. Clients are served meanwhile, and the node closes the others.
+// TestIdleStrangers opens many connections to each port that send nothing or never finish their
+// first message. The node serves clients in the meantime, and closes the idle connections.
 func TestIdleStrangers(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "n", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
 	ports := map[string]string{"HTTP": n.HTTPAddress(), "peer": n.peerLn.Addr().String(), "gossip": n.GossipAddress()}
-	hello := []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // a TLS handshake of 512 bytes begins
+	hello := []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // the start of a 512-byte TLS handshake
 	var open sync.WaitGroup
 	began := time.Now()
 	for port, addr := range ports {
@@ -54,7 +54,7 @@ func TestIdleStrangers(t *testing.T) {
 	open.Wait()
 }
 
-// TestForgedWebSocket claims that a message is longer than any memory. That once ended a server of
+// TestForgedWebSocket sends a message length that exceeds any memory. That once crashed a server of
 // another project.
 func TestForgedWebSocket(t *testing.T) {
 	t.Parallel()

@@ -16,12 +16,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// onlyAhead is Python's test for being in a fork server, by its mark.
-const onlyAhead = "import os, resource\nahead = resource.getrlimit(10)[0] >= 1 << 62\n"
+// detectForkServer is Python code that detects a fork server by its mark.
+const detectForkServer = "import os, resource\nahead = resource.getrlimit(10)[0] >= 1 << 62\n"
 
 const someTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
 
-// A module is imported once for all executions, and each finds it as it was after that.
+// A module is imported once for all executions, and each sees it as it was right after the import.
 func TestImportedOnce(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -52,7 +52,7 @@ def t():
 		h := e.start(Job{Module: "m", Target: "t"}).wait(t)
 		text := string(h.value)
 		if !strings.HasPrefix(text, "[1,") || !strings.HasSuffix(text, `,"import",false]`) {
-			t.Error(h.ends())
+			t.Error(h.summary())
 		}
 		if diff := cmp.Diff([]string{"1 kept", "4 logged"}, h.logs); diff != "" {
 			t.Error(diff)
@@ -67,8 +67,8 @@ def t():
 	}
 }
 
-// Threading's own handler of forks is spared only the fork of the executor: in one it works as
-// always, also when user code forks.
+// The fork handler of the threading module is skipped only for the fork that creates an executor.
+// Inside an executor it works as usual, including when user code forks.
 func TestThreadsOfExecutors(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -94,16 +94,16 @@ def t():
     other.join()
     return [spared, squares, names, child]
 `})
-	for _, way := range ways {
+	for _, way := range executorModes {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = way, []string{dir}, []string{"m"} })
 		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); string(h.value) != "[true,[0,1,4],[true,false],5]" {
-			t.Errorf("%s: %v %s", way, h.ends(), h.logs)
+			t.Errorf("%s: %v %s", way, h.summary(), h.logs)
 		}
 	}
 }
 
-// What cannot be forked is said in a sentence, and works all the same; other modules are not
-// touched by it.
+// A module that is not fork-safe is reported in one sentence and still works. Other modules are
+// unaffected.
 func TestUnfitModules(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ code, want string }{
@@ -112,7 +112,7 @@ func TestUnfitModules(t *testing.T) {
 			"its import starts threads (waiter)",
 		},
 		"stubborn": {
-			onlyAhead + "import threading\nif ahead: threading.Thread(target=threading.Event().wait).start()\n",
+			detectForkServer + "import threading\nif ahead: threading.Thread(target=threading.Event().wait).start()\n",
 			"its import starts threads (Thread-1",
 		},
 		"process": {
@@ -136,7 +136,7 @@ func TestUnfitModules(t *testing.T) {
 			"import multiprocessing\nlock = multiprocessing.get_context('fork').Lock()\n",
 			"its import shares memory with other processes (",
 		},
-		"tracked": { // what Lock itself is since 3.14
+		"tracked": { // what Lock does by default since 3.14
 			"import multiprocessing\nlock = multiprocessing.get_context('forkserver').Lock()\n",
 			"its import starts processes",
 		},
@@ -153,14 +153,14 @@ func TestUnfitModules(t *testing.T) {
 		"seeded":    {"import random, well\nrandom.seed(42)\n", "its import seeds the global generator of random ("},
 		"drawn":     {"import random, well\nrandom.random()\n", ""},
 		"held":      {"import random\nrandom.seed(42)\n", ""},
-		"names": { // these look at the process's id themselves, and SystemRandom has no state
+		"names": { // these check the process id themselves, and SystemRandom has no state
 			"import random, tempfile\nr = random.SystemRandom()\nwith tempfile.TemporaryFile(): pass\n", "",
 		},
-		"hang":  {onlyAhead + "import time\nwhile ahead: time.sleep(1)\n", "it is not imported within 10s"},
-		"exit":  {onlyAhead + "if ahead: os._exit(7)\n", "it has ended (exit status 7)"},
-		"crash": {onlyAhead + "import ctypes\nif ahead: ctypes.string_at(0)\n", "segmentation fault"},
-		"raise": {onlyAhead + "if ahead: 1/0\n", "ZeroDivisionError: division by zero"},
-		// OpenBLAS and its like: native threads with handlers for forks.
+		"hang":  {detectForkServer + "import time\nwhile ahead: time.sleep(1)\n", "it is not imported within 10s"},
+		"exit":  {detectForkServer + "if ahead: os._exit(7)\n", "it has ended (exit status 7)"},
+		"crash": {detectForkServer + "import ctypes\nif ahead: ctypes.string_at(0)\n", "segmentation fault"},
+		"raise": {detectForkServer + "if ahead: 1/0\n", "ZeroDivisionError: division by zero"},
+		// OpenBLAS and similar libraries: native threads with fork handlers.
 		"native": {
 			"import ctypes\nlibc = ctypes.CDLL(None)\n" +
 				"libc.pthread_create(ctypes.byref(ctypes.c_ulong()), None, libc.pause, None)\n",
@@ -173,10 +173,10 @@ func TestUnfitModules(t *testing.T) {
 				slow(t)
 			}
 			t.Parallel()
-			said := &lines{}
+			logged := &logRecorder{}
 			dir := source(t, map[string]string{"bad.py": c.code + someTask, "well.py": someTask})
 			e := newEngine(t, func(cfg *Config) {
-				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: said})
+				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
 				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "well"}, 1
 			}, func(p *Pool) {
 				if name == "hang" {
@@ -186,14 +186,14 @@ func TestUnfitModules(t *testing.T) {
 			if _, err := e.pool.Discover(context.Background()); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(20 * time.Second); !e.decided() && time.Now().Before(end); time.Sleep(time.Millisecond) {
+			for end := time.Now().Add(20 * time.Second); !e.serversSettled() && time.Now().Before(end); time.Sleep(time.Millisecond) {
 			}
 			for _, module := range []string{"bad", "well"} {
-				if h := e.start(Job{Module: module, Target: "t"}).wait(t); h.ends() != "terminated 7" {
-					t.Errorf("%s: %s", module, h.ends())
+				if h := e.start(Job{Module: module, Target: "t"}).wait(t); h.summary() != "terminated 7" {
+					t.Errorf("%s: %s", module, h.summary())
 				}
 			}
-			got := said.get()
+			got := logged.get()
 			if c.want == "" && len(got) > 0 || c.want != "" && (len(got) == 0 || !strings.Contains(got[0], c.want) || !strings.Contains(got[0], "module=bad")) {
 				t.Errorf("said %q, want %q", got, c.want)
 			}
@@ -201,8 +201,8 @@ func TestUnfitModules(t *testing.T) {
 	}
 }
 
-// GNU's OpenMP library waits forever in a fork for the threads that it has had before. It has as
-// many as a task needs processors.
+// After a fork, GNU's OpenMP library waits forever for the threads that it had before. It has as
+// many threads as a task needs CPUs.
 func TestOpenMPBeforeAFork(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -235,17 +235,17 @@ def bounded():
 `})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"m"} })
 	for range 3 {
-		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); h.ends() != "terminated 3" {
-			t.Error(h.ends())
+		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); h.summary() != "terminated 3" {
+			t.Error(h.summary())
 		}
-		if h := e.start(Job{Module: "m", Target: "bounded"}).wait(t); os.Getenv("OMP_NUM_THREADS") == "" && h.ends() != "terminated [2,2]" {
-			t.Errorf("a task that needs 1.5 processors: %s", h.ends())
+		if h := e.start(Job{Module: "m", Target: "bounded"}).wait(t); os.Getenv("OMP_NUM_THREADS") == "" && h.summary() != "terminated [2,2]" {
+			t.Errorf("a task that needs 1.5 processors: %s", h.summary())
 		}
 	}
 }
 
-// A node imports modules to know them. That must not empty the files that they open, and the log of
-// a run says that its steps do.
+// A node imports modules for discovery. That must not truncate the files that they open, and the
+// log of a run reports that its steps do.
 func TestFilesThatImportsOpen(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"result.csv": "yesterday", "m.py": "import os\nout = open(os.path.join(os.path.dirname(__file__), 'result.csv'), 'w')\n" + someTask})
@@ -253,7 +253,7 @@ func TestFilesThatImportsOpen(t *testing.T) {
 	if _, err := e.pool.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(30 * time.Second); !e.decided(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the module is still being imported")
 		}
@@ -264,8 +264,8 @@ func TestFilesThatImportsOpen(t *testing.T) {
 	}
 	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
 	want := "4 each step imports the module m itself, because its import opens " + file + " for writing, which empties it each time; open it inside of the function"
-	if diff := cmp.Diff([]string{want}, h.logs); diff != "" || h.ends() != "terminated 7" {
-		t.Error(h.ends(), diff)
+	if diff := cmp.Diff([]string{want}, h.logs); diff != "" || h.summary() != "terminated 7" {
+		t.Error(h.summary(), diff)
 	}
 	if content, err := os.ReadFile(file); len(content) > 0 || err != nil {
 		t.Errorf("after an execution, the file has %q, %v", content, err)
@@ -274,9 +274,9 @@ func TestFilesThatImportsOpen(t *testing.T) {
 
 func TestForkServerOfAModuleDies(t *testing.T) {
 	t.Parallel()
-	said := &lines{}
+	said := &logRecorder{}
 	e := newEngine(t, func(c *Config) { c.Executor, c.Logger = ahead, hclog.New(&hclog.LoggerOptions{Output: said}) })
-	old := waitForkServers(t, 2, e.pids) // the plain one and one for the module; what they have just forked looks like them
+	old := waitForkServers(t, 2, e.pids) // the plain one and one for the module; freshly forked children look the same
 	var busy []*testHost
 	for range 12 {
 		busy = append(busy, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
@@ -288,28 +288,28 @@ func TestForkServerOfAModuleDies(t *testing.T) {
 		busy = append(busy, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	for _, h := range busy {
-		if h.wait(t).ends() != "terminated 1" {
-			t.Errorf("while the fork servers died: %s", h.ends())
+		if h.wait(t).summary() != "terminated 1" {
+			t.Errorf("while the fork servers died: %s", h.summary())
 		}
 	}
-	e.imported()
-	if h := e.run("echo", 1); h.ends() != "terminated 1" {
-		t.Error(h.ends())
+	e.waitImported()
+	if h := e.run("echo", 1); h.summary() != "terminated 1" {
+		t.Error(h.summary())
 	}
 	if got := said.get(); len(got) != 2 || !strings.Contains(strings.Join(got, ""), "killed by signal 9") {
 		t.Errorf("said %q", got)
 	}
 }
 
-// New code gets a new fork server, a module that did not change keeps its own, and so does one that
-// is broken.
+// New code gets a new fork server. An unchanged module keeps its fork server, and so does a broken
+// one.
 func TestReloadOfForkServers(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(executorTestEnv) == "spawn" {
 		t.Skip("executors are spawned: there are no fork servers")
 	}
 	r := newReloading(t, []string{"a", "b"}, map[string]string{"a.py": answer, "b.py": someTask, "helper.py": "N = 1\n"})
-	r.imported()
+	r.waitImported()
 	server := func(name string) (string, uint64) {
 		r.pool.mu.Lock()
 		defer r.pool.mu.Unlock()
@@ -321,19 +321,19 @@ func TestReloadOfForkServers(t *testing.T) {
 	}
 	_, a1 := server("a")
 	b, b1 := server("b")
-	r.is("a", "answer", "1")
+	r.wantResult("a", "answer", "1")
 	r.write("helper.py", "N = 2\n")
-	r.good()
-	r.is("a", "answer", "2") // whether or not there is a fork server yet
-	r.imported()
-	r.is("a", "answer", "2")
+	r.waitHealthy()
+	r.wantResult("a", "answer", "2") // whether or not there is a fork server yet
+	r.waitImported()
+	r.wantResult("a", "answer", "2")
 	_, a2 := server("a")
 	if bb, b2 := server("b"); b != bb || b1 != b2 || a1 == a2 {
 		t.Errorf("a: %d %d, b: %s %d %s %d", a1, a2, b, b1, bb, b2)
 	}
 	r.write("a.py", "def f(:\n")
 	r.until("broken code", func(d Discovery) bool { return d.Modules[0].Error != "" })
-	r.is("a", "answer", "2")
+	r.wantResult("a", "answer", "2")
 	if _, a3 := server("a"); a3 != a2 {
 		t.Error("broken code took the fork server of the good code away")
 	}
@@ -344,7 +344,7 @@ func TestReloadOfForkServers(t *testing.T) {
 	}
 }
 
-// Of many modules those that were used last are kept imported; the others work too.
+// With many modules, the most recently used stay imported. The others still work.
 func TestManyModules(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{}
@@ -361,8 +361,8 @@ func TestManyModules(t *testing.T) {
 	}
 	for range 2 {
 		for _, m := range modules {
-			if h := e.start(Job{Module: m, Target: "t"}).wait(t); h.ends() != "terminated 7" {
-				t.Errorf("%s: %s", m, h.ends())
+			if h := e.start(Job{Module: m, Target: "t"}).wait(t); h.summary() != "terminated 7" {
+				t.Errorf("%s: %s", m, h.summary())
 			}
 		}
 	}
@@ -373,7 +373,7 @@ func TestManyModules(t *testing.T) {
 	}
 }
 
-// An import finds the directory of the node, whether a process ahead makes it or the execution
+// An import sees the node's working directory, whether it runs in a fork server or in the execution
 // itself.
 func TestImportsSeeOneDirectory(t *testing.T) {
 	t.Parallel()
@@ -407,7 +407,7 @@ def look():
 				h := e.start(Job{Module: module, Target: "look"}).wait(t)
 				var got []any
 				if err := json.Unmarshal(h.value, &got); err != nil {
-					t.Fatal(h.ends())
+					t.Fatal(h.summary())
 				}
 				if here, err := os.Getwd(); err != nil || got[0] != here || got[1] != true {
 					t.Errorf("%s: imported in %v, not %s; elsewhere when it runs: %v", way, got[0], here, got[1])
@@ -423,11 +423,11 @@ def look():
 	}
 }
 
-// A module finds the arguments that a script has, and may choose the directory of its functions
-// when it is imported.
+// A module sees the same arguments as a script, and may set the working directory of its functions
+// at import time.
 func TestModulesAreLikeScripts(t *testing.T) {
 	t.Parallel()
-	const look = `
+	const probe = `
 from coflux import task
 
 @task(reuse_process=True)
@@ -437,15 +437,15 @@ def look():
     return found
 `
 	dir := source(t, map[string]string{
-		"stays.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir('/')\nos.chdir(here)\n" + look,
-		"goes.py":  "import os, sys\nseen = sys.argv[:]\nos.chdir(os.path.dirname(__file__))\nsys.argv.append('more')\n" + look,
-		"names.py": "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + look, // where it is already
+		"stays.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir('/')\nos.chdir(here)\n" + probe,
+		"goes.py":  "import os, sys\nseen = sys.argv[:]\nos.chdir(os.path.dirname(__file__))\nsys.argv.append('more')\n" + probe,
+		"names.py": "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + probe, // already its directory
 	})
 	here, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, way := range ways {
+	for _, way := range executorModes {
 		e := newEngine(t, func(c *Config) {
 			c.Executor, c.Path, c.Modules, c.Keep = way, []string{dir}, []string{"stays", "goes", "names"}, 1
 		})
@@ -454,19 +454,19 @@ def look():
 			want := file + " " + file + end
 			for range 2 {
 				if h := e.start(Job{Module: module, Target: "look"}).wait(t); !strings.Contains(string(h.value), want) {
-					t.Errorf("%s: %s, want %s", way, h.ends(), want)
+					t.Errorf("%s: %s, want %s", way, h.summary(), want)
 				}
 			}
 			h := e.start(Job{Module: module, Target: "look", Items: 2, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
 			if strings.Count(string(h.value), want) != 2 {
-				t.Errorf("%s, two calls: %s, want %s", way, h.ends(), want)
+				t.Errorf("%s, two calls: %s, want %s", way, h.summary(), want)
 			}
 		}
 	}
 }
 
-// Libraries look at some variables when they are imported, so an execution that has its own imports
-// its module itself.
+// Libraries read some environment variables at import time, so an execution with its own variables
+// imports its module itself.
 func TestAnEnvironmentIsThereBeforeTheImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": "import os\nfrom coflux import task\nearly = os.environ.get('GPUS')\n" +

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// What a shell command leaves in the background goes on, as with cron, until the node ends. If its
-// execution is cancelled, all ends at once.
+// Background processes of a shell command keep running, as with cron, until the node exits. If the
+// execution is cancelled, they all end immediately.
 func TestBackground(t *testing.T) { eachWay(t, background) }
 
 func background(t *testing.T, way func(*Config)) {
 	e := newEngine(t, func(c *Config) { way(c); c.Modules = append(c.Modules, "coflux.shell") })
 	start := func(then string) (*testHost, []int) {
-		// One process keeps the command's output, and the other one leaves its group.
+		// One process keeps the command's output open, and the other leaves its process group.
 		const command = `sleep 600 & echo $! > $FILE.new; setsid -f sh -c 'echo $$ >> $FILE.new; mv $FILE.new $FILE; exec sleep 600' > /dev/null 2>&1; `
 		file := filepath.Join(t.TempDir(), "pids")
 		return e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+then, map[string]string{"FILE": file})}), waitPids(t, file)
@@ -44,7 +44,7 @@ func background(t *testing.T, way func(*Config)) {
 	}
 }
 
-// With --kill-grace, a cancelled command is asked to end, and can tidy up.
+// With --kill-grace, a cancelled command is asked to terminate and can clean up.
 func TestACancelledCommandIsAsked(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules, c.KillGrace = []string{"coflux.shell"}, 20*time.Second })
@@ -59,8 +59,8 @@ func TestACancelledCommandIsAsked(t *testing.T) {
 	}
 }
 
-// A process whose mark cannot be seen, as that of another user, may keep the command's output. The
-// execution ends all the same.
+// A process whose mark is not visible, such as one of another user, may keep the command's output
+// open. The execution still ends.
 func TestBackgroundWithoutAMark(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
@@ -76,8 +76,8 @@ time.sleep(600)"' &`
 	}
 }
 
-// What a command prints in the background after its end is lost, unless the command waits for it:
-// node/docs/cron.md says so.
+// Background output after a command has exited is lost, unless the command waits for it, as
+// documented in node/docs/cron.md.
 func TestOutputOfTheBackground(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
@@ -90,7 +90,7 @@ func TestOutputOfTheBackground(t *testing.T) {
 	}
 }
 
-// A command that does something only if a test is true does not fail where there is nothing to do.
+// A command that is conditional on a test does not fail when there is nothing to do.
 func TestACommandAfterATest(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })

@@ -14,17 +14,17 @@ import (
 	"time"
 )
 
-// ways are the ways in which executors come to be, the fastest first.
-var ways = []string{ahead, "fork", "spawn"}
+// executorModes lists the ways to create executors, fastest first.
+var executorModes = []string{ahead, "fork", "spawn"}
 
-// BenchmarkWarm is the latency of a no-op on an executor that is ready: from Run to the result.
+// BenchmarkWarm measures the latency of a no-op on a warm executor, from Run to the result.
 func BenchmarkWarm(b *testing.B) {
-	for _, way := range ways {
+	for _, way := range executorModes {
 		b.Run(way, func(b *testing.B) {
 			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, way })
 			var took []time.Duration
 			for b.Loop() {
-				e.settled(4)
+				e.waitIdle(4)
 				begin := time.Now()
 				h := e.start(Job{Target: "noop"})
 				<-h.got
@@ -42,12 +42,12 @@ func report(b *testing.B, took []time.Duration) {
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-µs")
 }
 
-// BenchmarkHello is a workflow that calls one task, one after the other without a pause: refilling
-// competes with it.
+// BenchmarkHello measures a workflow that calls one task, run back to back, so that refilling the
+// pool competes with it.
 func BenchmarkHello(b *testing.B) {
 	e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, ahead })
 	var took []time.Duration
-	e.settled(4)
+	e.waitIdle(4)
 	for b.Loop() {
 		begin := time.Now()
 		h := e.start(Job{Target: "hello", Arguments: values(b, "Joe")})
@@ -57,17 +57,17 @@ func BenchmarkHello(b *testing.B) {
 	report(b, took)
 }
 
-// BenchmarkSaturated keeps 8 executions going. Beside it is what the machine does at that moment:
-// how many processes a Python that has imported the package forks, and reaps, a second: eight at a
-// time, which keeps two processors busy; one after the other; and eight at a time when each first
-// runs a body that it reads from a pipe and answers, without anything that supervises or schedules
-// it, or reads its output.
+// BenchmarkSaturated keeps 8 executions running. As a baseline, it reports how many processes per
+// second a Python that has imported the package can fork and reap on the machine at that time:
+// eight at a time, which keeps two CPUs busy; one at a time; and eight at a time when each first
+// runs a body that it reads from a pipe and replies, without supervision, scheduling or output
+// capture.
 func BenchmarkSaturated(b *testing.B) {
-	for _, way := range ways {
+	for _, way := range executorModes {
 		b.Run(way, func(b *testing.B) {
 			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, way })
 			b.SetParallelism(8 / runtime.GOMAXPROCS(0))
-			e.settled(4)
+			e.waitIdle(4)
 			rate1, cost1 := e.bareForks(b, 8, "pass")
 			one1, _ := e.bareForks(b, 1, "pass")
 			body1, _ := e.bareForks(b, 8, bareBody)
@@ -80,7 +80,7 @@ func BenchmarkSaturated(b *testing.B) {
 			})
 			b.StopTimer()
 			rate := float64(b.N) / b.Elapsed().Seconds()
-			e.settled(4)
+			e.waitIdle(4)
 			after := e.cpu()
 			rate2, cost2 := e.bareForks(b, 8, "pass")
 			one2, _ := e.bareForks(b, 1, "pass")
@@ -100,10 +100,10 @@ func BenchmarkSaturated(b *testing.B) {
 	}
 }
 
-// bareBody is what an executor does, as a process by itself.
+// bareBody is the work of an executor, for a standalone process.
 const bareBody = "body()"
 
-// bareScript forks and reaps for half a second, as many at a time as it is told.
+// bareScript forks and reaps for half a second, with the given concurrency.
 const bareScript = `
 import gc, os, sys, time
 import coflux._runtime._execute, coflux._runtime._warmup
@@ -140,8 +140,8 @@ while True:
 print(n / (time.monotonic() - begin), (sum(os.times()[:4]) - sum(used[:4])) * 1e6 / n)
 `
 
-// bareForks is the rate at which a Python forks, with nothing around it, processes that do some
-// work, and the microseconds of CPU time for one.
+// bareForks returns the rate at which a standalone Python forks processes that do some work, and
+// the CPU time per process in microseconds.
 func (e *engine) bareForks(b *testing.B, atOnce int, work string) (rate, cost float64) {
 	cmd := exec.Command(e.pool.py.argv[0], "-c", bareScript, work, strconv.Itoa(atOnce))
 	cmd.Env = append(os.Environ(), e.pool.py.env...)
@@ -155,7 +155,7 @@ func (e *engine) bareForks(b *testing.B, atOnce int, work string) (rate, cost fl
 	return rate, cost
 }
 
-// BenchmarkDiscover is a module with 1,000 targets, from the question to the answer.
+// BenchmarkDiscover measures the discovery of a module with 1,000 targets, from request to reply.
 func BenchmarkDiscover(b *testing.B) {
 	var text strings.Builder
 	text.WriteString("from coflux import task\n")
@@ -178,7 +178,7 @@ func BenchmarkDiscover(b *testing.B) {
 // pandasEnv names an interpreter that has pandas.
 const pandasEnv = "COFLUX_TEST_PANDAS"
 
-// BenchmarkPandas is the memory of its own of an execution that uses pandas, and the latency of it.
+// BenchmarkPandas measures the private memory and the latency of an execution that uses pandas.
 func BenchmarkPandas(b *testing.B) {
 	python := os.Getenv(pandasEnv)
 	if python == "" {
@@ -192,7 +192,7 @@ func BenchmarkPandas(b *testing.B) {
 	if err := os.WriteFile(filepath.Join(dir, "frames.py"), []byte(text), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	for _, way := range ways {
+	for _, way := range executorModes {
 		b.Run(way, func(b *testing.B) {
 			e := newEngine(b, func(c *Config) {
 				c.Path, c.Modules, c.Warm, c.Python, c.Executor = []string{dir}, []string{"frames"}, 4, python, way
@@ -200,13 +200,13 @@ func BenchmarkPandas(b *testing.B) {
 			var took []time.Duration
 			own := 0
 			for b.Loop() {
-				e.settled(4)
+				e.waitIdle(4)
 				begin := time.Now()
 				h := e.start(Job{Module: "frames", Target: "total"})
 				<-h.got
 				took = append(took, time.Since(begin))
 				if string(h.wait(b).value) != "3" {
-					b.Fatal(h.ends())
+					b.Fatal(h.summary())
 				}
 				kb, err := strconv.Atoi(string(e.start(Job{Module: "frames", Target: "own"}).wait(b).value))
 				if err != nil {
@@ -220,8 +220,8 @@ func BenchmarkPandas(b *testing.B) {
 	}
 }
 
-// cpu is the time used by this process, and by the supervisor, its fork servers and all executors
-// that have ended.
+// cpu returns the CPU time used by this process, and that used by the supervisor, its fork servers
+// and all executors that have exited.
 func (e *engine) cpu() [2]time.Duration {
 	sup := e.pool.supervisor.PID()
 	all := [2]time.Duration{cpuOf(os.Getpid()), cpuOf(sup)}
@@ -231,7 +231,7 @@ func (e *engine) cpu() [2]time.Duration {
 	return all
 }
 
-// cpuOf is what a process and its reaped children have used.
+// cpuOf returns the CPU time of a process and its reaped children.
 func cpuOf(pid int) time.Duration {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
@@ -246,8 +246,8 @@ func cpuOf(pid int) time.Duration {
 	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
-// settled waits until n executors are idle.
-func (e *engine) settled(n int) {
+// waitIdle waits until n executors are idle.
+func (e *engine) waitIdle(n int) {
 	for {
 		e.pool.mu.Lock()
 		idle := len(e.pool.plain[0].idle)

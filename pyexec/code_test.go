@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Machines have the same code if the sources and their places in the search path are equal,
-// whatever the times of the files.
+// Machines have the same code if the sources and their locations in the search path are equal,
+// regardless of modification times.
 func TestFilesOfAModule(t *testing.T) {
 	t.Parallel()
 	files := func(index, source string) string {

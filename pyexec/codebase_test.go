@@ -49,7 +49,7 @@ def version(wait):
 	is := func(code, want string) {
 		t.Helper()
 		if h := e.start(Job{Code: code, Module: "shop", Target: "version", Arguments: values(t, 0)}).wait(t); string(h.value) != `"`+want+`"` {
-			t.Errorf("the code %q gave %s (%s), want %s", code, h.value, h.ends(), want)
+			t.Errorf("the code %q gave %s (%s), want %s", code, h.value, h.summary(), want)
 		}
 	}
 	for range 3 {
@@ -61,7 +61,7 @@ def version(wait):
 		t.Error("code was unloaded while something runs with it")
 	}
 	if slow.wait(t); string(slow.value) != `"one of one"` {
-		t.Errorf("the slow one gave %s (%s)", slow.value, slow.ends())
+		t.Errorf("the slow one gave %s (%s)", slow.value, slow.summary())
 	}
 	if !e.pool.Unload("one") {
 		t.Error("unused code was not unloaded")
@@ -92,8 +92,8 @@ def version(wait):
 	}
 }
 
-// Deployed code serves when its first executions find it imported, also while all fork servers are
-// those of its previous version.
+// Deployed code is served only once its first executions will find it imported, even while all fork
+// servers belong to its previous version.
 func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -113,7 +113,7 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 			imports := func() int { b, _ := os.ReadFile(filepath.Join(dir, module+".py.imports")); return len(b) }
 			before := imports()
 			if h := e.start(Job{Code: name, Module: module, Target: "t"}).wait(t); string(h.value) != "7" {
-				t.Error(h.ends())
+				t.Error(h.summary())
 			}
 			if n := imports(); n != before {
 				t.Errorf("%s of %s was imported %d times by its first execution", module, name, n-before)
@@ -122,8 +122,8 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 	}
 }
 
-// The digest of Cache(code=True) is the same wherever it is made: at the discovery, for submissions
-// from outside, and in the executions that call the task.
+// The digest of Cache(code=True) is the same wherever it is computed: during discovery, for
+// external submissions, and in the executions that call the task.
 func TestTheDigestOfCodeIsTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -148,7 +148,7 @@ def version():
 			}
 			want := `"` + found.Modules[0].Targets[0].Cache.Version + `"`
 			if h := e.start(Job{Code: name, Module: "m", Target: "version"}).wait(t); string(h.value) != want {
-				t.Errorf("%s: %s, discovered as %s (%s)", way, h.value, want, h.ends())
+				t.Errorf("%s: %s, discovered as %s (%s)", way, h.value, want, h.summary())
 			}
 		}
 	}

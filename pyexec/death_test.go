@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// ends describes how an execution ended, in one line.
-func (h *testHost) ends() string {
+// summary describes in one line how an execution ended.
+func (h *testHost) summary() string {
 	switch r := h.res; {
 	case r == nil:
 		return h.over
@@ -67,7 +67,7 @@ func everyEnd(t *testing.T, way func(*Config)) {
 	} {
 		c.job.Arguments = values(t, c.args...)
 		h := e.start(c.job).wait(t)
-		got := h.ends()
+		got := h.summary()
 		// Frames of the package are shown only when there are no others.
 		if i := strings.Index(got, " _"); i > 0 {
 			got = got[:i]
@@ -111,8 +111,8 @@ func TestWorkingDirectory(t *testing.T) {
 	}
 }
 
-// The processes of an execution end with it, also those that write forever and those in sessions of
-// their own.
+// The processes of an execution end with it, including those that write forever and those in their
+// own sessions.
 func TestNothingIsLeftBehind(t *testing.T) { eachWay(t, nothingIsLeftBehind) }
 
 func nothingIsLeftBehind(t *testing.T, way func(*Config)) {
@@ -121,7 +121,7 @@ func nothingIsLeftBehind(t *testing.T, way func(*Config)) {
 		h := e.run("leave_child", how, filepath.Join(t.TempDir(), "pid"))
 		pid, err := strconv.Atoi(string(h.value))
 		if err != nil {
-			t.Fatal(h.ends())
+			t.Fatal(h.summary())
 		}
 		if running(pid) {
 			t.Errorf("%s: process %d is alive after Terminated", how, pid)
@@ -138,8 +138,8 @@ func kill(t *testing.T, way func(*Config)) {
 	pids := waitPids(t, file)
 	e.pool.Kill(h.id)
 	h.wait(t)
-	if h.ends() != "terminated" {
-		t.Error(h.ends())
+	if h.summary() != "terminated" {
+		t.Error(h.summary())
 	}
 	for _, pid := range pids {
 		if running(pid) {
@@ -158,8 +158,8 @@ func kill(t *testing.T, way func(*Config)) {
 	loud.mu.Unlock()
 	<-seen
 	e.pool.Kill(loud.id)
-	if loud.wait(t).ends() != "terminated" {
-		t.Error(loud.ends())
+	if loud.wait(t).summary() != "terminated" {
+		t.Error(loud.summary())
 	}
 	e.pool.Kill("unknown")
 }
@@ -185,7 +185,7 @@ func waitPids(t *testing.T, file string) []int {
 	return nil
 }
 
-// running is false for zombies too, because they run nothing.
+// running reports whether a process is running. A zombie is not.
 func running(pid int) bool {
 	if syscall.Kill(pid, 0) != nil {
 		return false

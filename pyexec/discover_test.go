@@ -35,7 +35,7 @@ func write(t *testing.T, file, text string) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// In one step, as editors do.
+	// Write atomically, as editors do.
 	if err := os.WriteFile(file+".tmp", []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func write(t *testing.T, file, text string) {
 
 const answer = "from coflux import task\nfrom helper import N\n\n@task()\ndef answer():\n    \"\"\"Says it.\"\"\"\n    return N\n"
 
-// allKinds are modules that are good, and bad in every way.
+// allKinds holds valid modules, and modules that are broken in every way.
 var allKinds = map[string]string{
 	"good.py":             "from coflux import workflow\nprint('noise')\n\n@workflow(timeout=1.5)\ndef w(a: int, b='x', c=object()):\n    'Doc.'\n",
 	"missing.py":          "import nothing_like_this\n",
@@ -113,8 +113,8 @@ func TestDiscover(t *testing.T) {
 	}
 }
 
-// The limit has a pool of its own, because on a busy machine any import may exceed a limit that a
-// test can wait for.
+// The timeout is tested with a separate pool, because on a busy machine any import may exceed a
+// timeout that a test can wait for.
 func TestDiscoverEndsAnEndlessImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, allKinds)
@@ -135,7 +135,7 @@ type reloading struct {
 	seen chan Discovery
 }
 
-// watch watches until the end of the test.
+// watch watches the files until the test ends.
 func (r *reloading) watch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -154,7 +154,7 @@ func newReloading(t *testing.T, modules []string, files map[string]string) *relo
 	return newWatching(t, nil, modules, files)
 }
 
-// newWatching is newReloading with another watcher; nil = fsnotify's.
+// newWatching is like newReloading with a custom watcher. If watcher is nil, it uses fsnotify's.
 func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), modules []string, files map[string]string) *reloading {
 	t.Helper()
 	r := &reloading{t: t, dir: source(t, files), seen: make(chan Discovery, 64)}
@@ -180,7 +180,7 @@ func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), module
 
 func (r *reloading) write(name, text string) { write(r.t, filepath.Join(r.dir, name), text) }
 
-// until waits for a discovery of which ok is true.
+// until waits for a discovery that satisfies ok.
 func (r *reloading) until(what string, ok func(Discovery) bool) {
 	r.t.Helper()
 	limit := time.After(20 * time.Second)
@@ -196,15 +196,15 @@ func (r *reloading) until(what string, ok func(Discovery) bool) {
 	}
 }
 
-func (r *reloading) is(module, target, want string) {
+func (r *reloading) wantResult(module, target, want string) {
 	r.t.Helper()
 	if h := r.start(Job{Module: module, Target: target}).wait(r.t); string(h.value) != want {
-		r.t.Errorf("%s/%s: %s, want %s", module, target, h.ends(), want)
+		r.t.Errorf("%s/%s: %s, want %s", module, target, h.summary(), want)
 	}
 }
 
-// good waits for a newer generation in which all is well.
-func (r *reloading) good() {
+// waitHealthy waits for a newer generation without errors.
+func (r *reloading) waitHealthy() {
 	r.t.Helper()
 	r.pool.mu.Lock()
 	before := r.pool.code.generation
@@ -222,39 +222,39 @@ func (r *reloading) good() {
 func TestReload(t *testing.T) {
 	t.Parallel()
 	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answer, "helper.py": "N = 1\n"})
-	r.is("m", "answer", "1")
+	r.wantResult("m", "answer", "1")
 	r.write("helper.py", "N = 2\n")
-	r.good()
-	r.is("m", "answer", "2")
+	r.waitHealthy()
+	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = \n")
 	r.until("broken code", func(d Discovery) bool {
 		m := d.Modules[0]
 		return strings.Contains(m.Error, "SyntaxError") && strings.Contains(m.Error, "last good code") && len(m.Targets) == 1
 	})
-	r.is("m", "answer", "2")
+	r.wantResult("m", "answer", "2")
 	if err := os.Remove(filepath.Join(r.dir, "m.py")); err != nil {
 		t.Fatal(err)
 	}
 	r.until("missing code", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "No module named 'm'") })
-	r.is("m", "answer", "2")
+	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = 3\n")
 	r.write("m.py", answer)
-	r.good()
-	r.is("m", "answer", "3")
+	r.waitHealthy()
+	r.wantResult("m", "answer", "3")
 }
 
-// What a module imports is served with it, and its new code too.
+// The modules that a module imports are served and reloaded with it.
 func TestReloadOfImported(t *testing.T) {
 	t.Parallel()
 	const steps = "from coflux import task\n\n@task()\ndef clean(): return "
 	r := newReloading(t, []string{"flows"}, map[string]string{"flows.py": "import steps\n", "steps.py": steps + "1\n"})
-	r.is("steps", "clean", "1")
+	r.wantResult("steps", "clean", "1")
 	r.write("steps.py", steps+"2\n")
-	r.good()
-	r.is("steps", "clean", "2")
+	r.waitHealthy()
+	r.wantResult("steps", "clean", "2")
 }
 
-// Whoever serves a module serves the tasks that its functions import when they run.
+// A node that serves a module also serves the tasks that its functions import at run time.
 func TestTasksOfLaterImports(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{
@@ -293,8 +293,8 @@ if __name__ == "__main__":
 	if diff := cmp.Diff(want, got); diff != "" || d.Modules[0].Error != "" {
 		t.Error(diff, d.Modules[0].Error)
 	}
-	if h := e.start(Job{Module: "other", Target: "t"}).wait(t); h.ends() != "terminated 7" {
-		t.Error(h.ends())
+	if h := e.start(Job{Module: "other", Target: "t"}).wait(t); h.summary() != "terminated 7" {
+		t.Error(h.summary())
 	}
 }
 
@@ -316,8 +316,8 @@ func TestWhoseCodeServes(t *testing.T) {
 	}
 }
 
-// An execution keeps the code it began with, also what it imports late and what its traceback
-// quotes.
+// An execution keeps the code that it started with, including late imports and the source lines in
+// its traceback.
 func TestCodeIsKept(t *testing.T) {
 	t.Parallel()
 	r := newReloading(t, []string{"slow", "p.flow"}, map[string]string{
@@ -332,7 +332,7 @@ func TestCodeIsKept(t *testing.T) {
 	r.write("p/flow.py", "1/0\n")
 	r.write("p/later.py", "N = 'broken'\n")
 	r.until("broken code", func(d Discovery) bool { return d.Modules[1].Error != "" && len(d.Modules[0].Targets) == 0 })
-	r.is("p.flow", "lazy", `"kept"`)
+	r.wantResult("p.flow", "lazy", `"kept"`)
 	write(t, flag, "")
 	old.wait(t)
 	if e := old.res.Error; e == nil || len(e.Frames) != 1 || e.Frames[0].Code != "raise ValueError('old')" {
@@ -344,31 +344,31 @@ func TestCodeIsKept(t *testing.T) {
 	}
 }
 
-// A file that is changed while it is imported has not changed yet: what was read is what served
-// before. The next look finds it.
+// A file that changes during its import counts as unchanged, because what was read is what was
+// served before. The next discovery detects the change.
 func TestChangedWhileImported(t *testing.T) {
 	t.Parallel()
 	const edits = "import os\nfrom coflux import task\nif os.path.exists(__file__ + '.edit'):\n    os.rename(__file__ + '.edit', __file__)\n\n@task()\ndef t(): pass\n"
 	dir := source(t, map[string]string{"m.py": edits})
 	// Fork servers import the module too, and would make the edit.
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "spawn", []string{dir}, []string{"m"} })
-	look := func(want int) {
+	discover := func(want int) {
 		t.Helper()
 		d, err := e.pool.Discover(context.Background())
 		if err != nil || d.Modules[0].Error != "" || d.Generation != want {
 			t.Errorf("generation %d, want %d: %v %v", d.Generation, want, err, d.Modules)
 		}
 	}
-	look(1)
-	look(1)
+	discover(1)
+	discover(1)
 	write(t, filepath.Join(dir, "m.py.edit"), edits+"# edited\n")
-	look(1)
-	look(2)
-	look(2)
+	discover(1)
+	discover(2)
+	discover(2)
 }
 
-// A module whose import hangs holds up no others, however many processors there are, and nothing
-// after its repair.
+// A module whose import hangs blocks no other modules, regardless of the number of CPUs, and blocks
+// nothing once it is fixed.
 func TestSlowImports(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"good.py": constant("1")}
@@ -389,7 +389,7 @@ func TestSlowImports(t *testing.T) {
 	r.until("the good module", func(d Discovery) bool {
 		return len(d.Modules) == 1 && d.Modules[0].Name == "good" && d.Modules[0].Fresh && slices.Equal(d.Importing, modules[:len(modules)-1])
 	})
-	r.is("good", "answer", "1")
+	r.wantResult("good", "answer", "1")
 	for begin := time.Now(); !strings.Contains(log.String(), "still being imported; the others do not wait for it: module=hangs0 for=300ms"); time.Sleep(10 * time.Millisecond) {
 		if time.Since(begin) > 20*time.Second { // the modules take turns in any order, so this one may be among the last
 			t.Fatalf("the log does not name the slow module: %s", log.String())
@@ -399,7 +399,7 @@ func TestSlowImports(t *testing.T) {
 		r.write(name+".py", constant("2"))
 	}
 	r.until("the repaired modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
-	r.is("hangs0", "answer", "2")
+	r.wantResult("hangs0", "answer", "2")
 }
 
 type lockedBuffer struct {
@@ -428,5 +428,5 @@ func TestRefusedTarget(t *testing.T) {
 		m := d.Modules[0]
 		return strings.HasPrefix(m.Error, "m/refused: no; the last good code") && len(m.Targets) == 1
 	})
-	r.is("m", "answer", "1")
+	r.wantResult("m", "answer", "1")
 }

@@ -26,7 +26,7 @@ def other(module):
     return importlib.import_module(module).prefix()
 `
 
-// Modules of one node run each with its own environment, and can call each other.
+// Modules on one node each run in their own environment, and can call each other.
 func TestSeveralEnvironments(t *testing.T) { eachWay(t, severalEnvironments) }
 
 func severalEnvironments(t *testing.T, way func(*Config)) {
@@ -55,10 +55,10 @@ func severalEnvironments(t *testing.T, way func(*Config)) {
 		h := e.start(Job{Module: module, Target: "prefix"}).wait(t)
 		got := strings.Trim(string(h.value), `"`)
 		if want != "" && got != want || want == "" && (got == one || got == two || got == "") {
-			t.Errorf("%s ran with %s (%s), want %q", module, got, h.ends(), want)
+			t.Errorf("%s ran with %s (%s), want %q", module, got, h.summary(), want)
 		}
 	}
-	for _, when := range []string{"before", "after"} { // the discovery, from when on modules are forked from their fork servers
+	for _, when := range []string{"before", "after"} { // the discovery, after which modules are forked from their fork servers
 		is("shop.flows", one)
 		is("stock", two)
 		is("plain", "")
@@ -76,9 +76,9 @@ func severalEnvironments(t *testing.T, way func(*Config)) {
 	}
 	is("shared", one) // it is served because shop.flows imports it
 	if h := e.start(Job{Module: "shop.flows", Target: "other", Arguments: values(t, "stock")}).wait(t); string(h.value) != `"`+two+`"` {
-		t.Errorf("a call into another environment: %s", h.ends())
+		t.Errorf("a call into another environment: %s", h.summary())
 	}
-	// The executors of each fork server are of its own interpreter, also those that wait for work.
+	// The executors of each fork server use its interpreter, including the idle ones.
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
 	for _, fs := range append(append([]*forkServer{}, e.pool.plain...), e.pool.recent...) {

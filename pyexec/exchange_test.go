@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// scriptHost writes down what it is asked. The answer to target "late" waits for a cancel, a select
-// on "never" is never answered.
+// scriptHost records the requests that it receives. The reply for target "late" waits for a cancel,
+// and a select on "never" gets no reply.
 type scriptHost struct {
 	mu    sync.Mutex
 	lines []string
@@ -258,8 +258,8 @@ func (h *scriptHost) Used(Usage) {}
 func (h *scriptHost) Terminated() { h.note("terminated"); close(h.ended) }
 func (h *scriptHost) Lost()       { h.note("lost"); close(h.ended) }
 
-// Each testdata/exchange/NAME.txt is played by a foreign adapter; NAME.want is what the host was
-// asked, with captured output sorted behind the other lines because it has a pipe of its own.
+// Each testdata/exchange/NAME.txt is played by a foreign adapter. NAME.want lists the requests that
+// the host received, with captured output sorted after the other lines because it has its own pipe.
 func TestExchange(t *testing.T) {
 	t.Parallel()
 	scripts, _ := filepath.Glob("testdata/exchange/*.txt")

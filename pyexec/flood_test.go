@@ -16,7 +16,7 @@ import (
 // heapBound is how much the node's memory may grow while executions flood it, whatever they write.
 const heapBound = 40 << 20
 
-// flood is the host of an execution that says more than should be kept.
+// flood is the host of an execution that produces more output than should be kept.
 type flood struct {
 	*testHost
 	lines, bytes, longest, bad atomic.Int64
@@ -44,7 +44,7 @@ func (e *engine) flood(target string, hold chan struct{}, args ...any) *flood {
 	return f
 }
 
-// heapPeak measures by how much the heap grows until stop is called.
+// heapPeak measures the peak heap growth until stop is called.
 func heapPeak() (stop func() uint64) {
 	runtime.GC()
 	var m runtime.MemStats
@@ -62,7 +62,7 @@ func heapPeak() (stop func() uint64) {
 			case <-tick.C:
 				runtime.ReadMemStats(&m)
 				if m.HeapInuse > base+heapBound {
-					runtime.GC() // on a busy machine the collector comes late; what it frees is not held
+					runtime.GC() // on a busy machine GC runs late; garbage does not count
 					runtime.ReadMemStats(&m)
 				}
 				peak = max(peak, m.HeapInuse)
@@ -102,7 +102,7 @@ func TestFloodsAreBounded(t *testing.T) {
 			f.wait(t)
 			grown := stop()
 			if f.res == nil || f.res.Error != nil || c.value != "" && string(f.value) != c.value {
-				t.Fatalf("ended as %s", f.ends())
+				t.Fatalf("ended as %s", f.summary())
 			}
 			if grown > heapBound {
 				t.Errorf("the heap grew by %d MiB, at most %d are allowed", grown>>20, heapBound>>20)
@@ -110,7 +110,7 @@ func TestFloodsAreBounded(t *testing.T) {
 			if c.bytes >= 0 && f.bytes.Load() != c.bytes || f.bytes.Load() == 0 {
 				t.Errorf("%d bytes of output arrived, want %d", f.bytes.Load(), c.bytes)
 			}
-			// A byte that is no text becomes a character of three.
+			// An invalid UTF-8 byte becomes a three-byte character.
 			if f.longest.Load() > 3*maxOutputLine || f.bad.Load() > 0 {
 				t.Errorf("%d lines are no lines; the longest has %d bytes", f.bad.Load(), f.longest.Load())
 			}
@@ -125,8 +125,8 @@ func TestFloodsAreBounded(t *testing.T) {
 	}
 }
 
-// A log that takes nothing stops the writer: what is on its way is no more than the pipe and one
-// read.
+// A blocked log applies backpressure to the writer: at most the pipe buffer and one read are in
+// flight.
 func TestBackPressure(t *testing.T) { eachWay(t, backPressure) }
 
 func backPressure(t *testing.T, way func(*Config)) {
@@ -143,7 +143,7 @@ func backPressure(t *testing.T, way func(*Config)) {
 	hold := make(chan struct{})
 	f := e.flood("counted", hold, file)
 	const maxCount = 64<<10 + readSize + 4096
-	// It stands when the count has not moved for a while.
+	// The writer is blocked once the count has not changed for a while.
 	last, since := uint64(0), time.Now()
 	for limit := time.Now().Add(20 * time.Second); time.Since(since) < 300*time.Millisecond || last == 0; time.Sleep(time.Millisecond) {
 		n := written()
@@ -157,18 +157,18 @@ func backPressure(t *testing.T, way func(*Config)) {
 			t.Fatalf("the writer does not come to stand: %d bytes", n)
 		}
 	}
-	// Others are not held up, and it can be ended.
-	if h := e.start(Job{Module: "flood", Target: "echo", Arguments: values(t, 1)}).wait(t); h.ends() != "terminated 1" {
-		t.Errorf("another body: %s", h.ends())
+	// Other executions are not blocked, and this one can be killed.
+	if h := e.start(Job{Module: "flood", Target: "echo", Arguments: values(t, 1)}).wait(t); h.summary() != "terminated 1" {
+		t.Errorf("another body: %s", h.summary())
 	}
 	e.pool.Kill(f.id)
 	close(hold)
-	if f.wait(t).ends() != "terminated" {
-		t.Error(f.ends())
+	if f.wait(t).summary() != "terminated" {
+		t.Error(f.summary())
 	}
 }
 
-// What executions do to themselves ends as it should.
+// Executions that break their own process end with the expected result.
 func TestOddEnds(t *testing.T) { eachWay(t, oddEnds) }
 
 func oddEnds(t *testing.T, way func(*Config)) {
@@ -177,7 +177,7 @@ func oddEnds(t *testing.T, way func(*Config)) {
 	for _, c := range []struct {
 		target string
 		args   []any
-		want   string // the beginning
+		want   string // a prefix
 	}{
 		{"recurse", nil, "terminated builtins.RecursionError maximum recursion depth exceeded"},
 		{"ping", nil, "terminated builtins.RecursionError maximum recursion depth exceeded"},
@@ -195,7 +195,7 @@ func oddEnds(t *testing.T, way func(*Config)) {
 		t.Run(c.target, func(t *testing.T) {
 			t.Parallel()
 			h := e.start(Job{Module: "flood", Target: c.target, Arguments: values(t, c.args...)}).wait(t)
-			if got := h.ends(); !strings.HasPrefix(got, c.want) {
+			if got := h.summary(); !strings.HasPrefix(got, c.want) {
 				t.Errorf("%v: ended as %.300s, want %s", c.args, got, c.want)
 			}
 			if c.target == "late_thread" {

@@ -29,8 +29,8 @@ func childPids(pid int) []int {
 	return pids
 }
 
-// forkServersOf are the living fork servers among the children of a supervisor: their marks are
-// above all others.
+// forkServersOf returns the live fork servers among the children of a supervisor. Their marks are
+// higher than all others.
 func forkServersOf(sup int) []int {
 	var found []int
 	for _, pid := range childPids(sup) {
@@ -53,16 +53,16 @@ func waitForkServers(t *testing.T, n int, find func() []int) []int {
 	return nil
 }
 
-// plainServerOf is the plain fork server of an engine that has discovered nothing.
+// plainServerOf returns the plain fork server of an engine that has discovered nothing.
 func plainServerOf(t *testing.T, e *engine) int {
 	t.Helper()
 	return waitForkServers(t, 1, e.pids)[0]
 }
 
-// pids are the fork servers of an engine.
+// pids returns the process ids of the engine's fork servers.
 func (e *engine) pids() []int { return forkServersOf(e.pool.supervisor.PID()) }
 
-// forkServersUnder are the n fork servers of the supervisor of a node.
+// forkServersUnder returns the n fork servers of a node's supervisor.
 func forkServersUnder(t *testing.T, node, n int) []int {
 	t.Helper()
 	return waitForkServers(t, n, func() []int {
@@ -79,7 +79,7 @@ func openIn(pid int) int {
 	return len(fds)
 }
 
-// A forked executor is what a spawned one is.
+// A forked executor is equivalent to a spawned one.
 func TestForkedIsLikeSpawned(t *testing.T) {
 	t.Parallel()
 	got := map[string]map[string]any{}
@@ -88,7 +88,7 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 		h := e.run("about")
 		var items struct{ Items []any }
 		if err := json.Unmarshal(h.value, &items); err != nil {
-			t.Fatal(h.ends())
+			t.Fatal(h.summary())
 		}
 		about := map[string]any{}
 		for i := 0; i+1 < len(items.Items); i += 2 {
@@ -100,13 +100,13 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 		if about["death"] != 9.0 || about["leads"] != true {
 			t.Errorf("%s: %v", way, about)
 		}
-		if way != "spawn" && about["others"] != 1.0 { // that with which it looks
+		if way != "spawn" && about["others"] != 1.0 { // the descriptor used for the listing
 			t.Errorf("descriptors that are not the executor's: %v", about["others"])
 		}
 		delete(about, "parent")
 		delete(about, "others") // the supervisor may have inherited some and pass them on to spawned ones
 		path := about["path"].([]any)
-		about["path"] = len(path) // the embedded package lies in a scratch directory of its own
+		about["path"] = len(path) // the embedded package is in its own scratch directory
 		got[way] = about
 	}
 	for _, way := range []string{"fork", ahead} {
@@ -116,8 +116,7 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 	}
 }
 
-// What the fork server has drawn is not drawn again by its executors, and each has a number of its
-// own.
+// Executors do not repeat the random numbers of the fork server, and each draws a different number.
 func TestForkedAreApart(t *testing.T) {
 	t.Parallel()
 	site := source(t, map[string]string{"sitecustomize.py": "import random\nrandom.random()\n"})
@@ -127,7 +126,7 @@ func TestForkedAreApart(t *testing.T) {
 		h := e.run("dice")
 		var v []any
 		if err := json.Unmarshal(h.value, &v); err != nil {
-			t.Fatal(h.ends())
+			t.Fatal(h.summary())
 		}
 		for _, x := range v {
 			b, _ := json.Marshal(x)
@@ -139,13 +138,13 @@ func TestForkedAreApart(t *testing.T) {
 	}
 }
 
-// lines counts what a pool says of its fork servers.
-type lines struct {
+// logRecorder collects what a pool logs about its fork servers.
+type logRecorder struct {
 	mu  sync.Mutex
 	all []string
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logRecorder) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if strings.Contains(string(b), "there is no fork server") || strings.Contains(string(b), "imports this module itself") || strings.Contains(string(b), "limits of memory") {
@@ -154,7 +153,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (l *lines) get() []string {
+func (l *logRecorder) get() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]string(nil), l.all...)
@@ -162,13 +161,13 @@ func (l *lines) get() []string {
 
 func TestForkServerDies(t *testing.T) {
 	t.Parallel()
-	said := &lines{}
+	said := &logRecorder{}
 	e := newEngine(t, func(c *Config) {
 		c.Executor, c.Logger = "fork", hclog.New(&hclog.LoggerOptions{Output: said})
 	})
 	file := filepath.Join(t.TempDir(), "flag")
 	keeps := e.start(Job{Target: "await_", Arguments: values(t, file)})
-	e.settled(2)
+	e.waitIdle(2)
 	old := plainServerOf(t, e)
 	var busy []*testHost
 	for range 12 {
@@ -176,19 +175,19 @@ func TestForkServerDies(t *testing.T) {
 	}
 	syscall.Kill(old, syscall.SIGKILL)
 	for _, h := range busy {
-		if h.wait(t).ends() != "terminated 1" {
-			t.Errorf("while the fork server died: %s", h.ends())
+		if h.wait(t).summary() != "terminated 1" {
+			t.Errorf("while the fork server died: %s", h.summary())
 		}
 	}
 	for range 4 {
-		if h := e.run("echo", 1); h.ends() != "terminated 1" {
-			t.Errorf("without a fork server: %s", h.ends())
+		if h := e.run("echo", 1); h.summary() != "terminated 1" {
+			t.Errorf("without a fork server: %s", h.summary())
 		}
 	}
 	fresh := 0
 	for end := time.Now().Add(20 * time.Second); fresh == 0 && time.Now().Before(end); {
-		if h := e.run("echo", 1); h.ends() != "terminated 1" {
-			t.Fatal(h.ends())
+		if h := e.run("echo", 1); h.summary() != "terminated 1" {
+			t.Fatal(h.summary())
 		}
 		if found := forkServersOf(e.pool.supervisor.PID()); len(found) == 1 && found[0] != old {
 			fresh = found[0]
@@ -198,8 +197,8 @@ func TestForkServerDies(t *testing.T) {
 		t.Error("no new fork server")
 	}
 	write(t, file, "")
-	if keeps.wait(t).ends() != "terminated null" {
-		t.Errorf("the fork server took an execution along: %s", keeps.ends())
+	if keeps.wait(t).summary() != "terminated null" {
+		t.Errorf("the fork server took an execution along: %s", keeps.summary())
 	}
 	if got := said.get(); len(got) != 1 || !strings.Contains(got[0], "killed by signal 9") {
 		t.Errorf("said %q", got)
@@ -215,15 +214,15 @@ func TestForkServerCannotStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			said := &lines{}
+			said := &logRecorder{}
 			site := source(t, map[string]string{"sitecustomize.py": c.site})
 			e := newEngine(t, func(cfg *Config) {
 				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: said})
 				cfg.Executor, cfg.Path, cfg.Warm = "fork", []string{site, "testdata/mods"}, 1
 			})
 			for range 3 {
-				if h := e.run("echo", 1); h.ends() != "terminated 1" {
-					t.Error(h.ends())
+				if h := e.run("echo", 1); h.summary() != "terminated 1" {
+					t.Error(h.summary())
 				}
 			}
 			if got := said.get(); len(got) != 1 || !strings.Contains(got[0], c.want) {
@@ -233,22 +232,22 @@ func TestForkServerCannotStart(t *testing.T) {
 	}
 }
 
-// A fork server that does not answer is given up.
+// An unresponsive fork server is abandoned.
 func TestForkServerHangs(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("it waits for a limit of 10 s; set COFLUX_SLOW=1")
 	}
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Executor, c.Warm = "fork", 1 })
-	e.settled(1)
+	e.waitIdle(1)
 	syscall.Kill(plainServerOf(t, e), syscall.SIGSTOP)
 	var all []*testHost
 	for range 5 {
 		all = append(all, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	for _, h := range all {
-		if h.wait(t).ends() != "terminated 1" {
-			t.Error(h.ends())
+		if h.wait(t).summary() != "terminated 1" {
+			t.Error(h.summary())
 		}
 	}
 }

@@ -23,8 +23,8 @@ func (h *holdingHost) Log(level int, template *string, vs map[string]Value) {
 
 func (h *holdingHost) Result(r Result) { h.result = r }
 
-// Files that carry values are removed when they were read, and not before, wherever the adapter
-// puts them; others stay.
+// Files that carry values are removed after they were read, and not before, wherever the adapter
+// puts them. Other files are kept.
 func TestFilesOfValues(t *testing.T) {
 	t.Parallel()
 	python := os.Getenv("COFLUX_TEST_PYTHON")

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// graceful starts a body that notes when it is asked to end, with the grace given, and returns it
-// with its processes.
+// graceful starts a body that records when it is asked to terminate, with the given grace period,
+// and returns it with its processes.
 func graceful(t *testing.T, way func(*Config), grace time.Duration, how string, timeout time.Duration) (*engine, *testHost, string, []int) {
 	t.Helper()
 	e := newEngine(t, func(c *Config) { way(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
@@ -26,14 +26,14 @@ func noted(dir string) (body, child bool) {
 	return b == nil, c == nil
 }
 
-// Without a grace a body is not asked.
+// Without a grace period, a body is not asked to terminate.
 func TestNoGrace(t *testing.T) { eachWay(t, noGrace) }
 
 func noGrace(t *testing.T, way func(*Config)) {
 	e, h, dir, pids := graceful(t, way, 0, "polite", 0)
 	e.pool.Kill(h.id)
-	if h.wait(t).ends() != "terminated" {
-		t.Error(h.ends())
+	if h.wait(t).summary() != "terminated" {
+		t.Error(h.summary())
 	}
 	if body, child := noted(dir); body || child {
 		t.Errorf("asked: body %t, child %t", body, child)
@@ -45,8 +45,8 @@ func noGrace(t *testing.T, way func(*Config)) {
 	}
 }
 
-// With one the body and what is in its group are asked, by a cancellation and by a timeout, and may
-// take their time.
+// With a grace period, a cancellation or a timeout asks the body and its process group to
+// terminate, and they may take their time.
 func TestGraceIsGiven(t *testing.T) { eachWay(t, graceIsGiven) }
 
 func graceIsGiven(t *testing.T, way func(*Config)) {
@@ -57,12 +57,12 @@ func graceIsGiven(t *testing.T, way func(*Config)) {
 			want := "terminated"
 			if timeout == 0 {
 				e.pool.Kill(h.id)
-				e.pool.Kill(h.id) // asked again, it has no more time and no less
+				e.pool.Kill(h.id) // a second request does not change the grace period
 			} else {
 				want = "terminated timeout"
 			}
-			if h.wait(t).ends() != want {
-				t.Error(h.ends())
+			if h.wait(t).summary() != want {
+				t.Error(h.summary())
 			}
 			if body, child := noted(dir); !body || !child {
 				t.Errorf("asked: body %t, child %t", body, child)
@@ -76,16 +76,17 @@ func graceIsGiven(t *testing.T, way func(*Config)) {
 	}
 }
 
-// Who does not end when asked is killed when the grace is over, with everything of his.
+// A body that does not terminate when asked is killed with all its processes when the grace period
+// ends.
 func TestGraceEnds(t *testing.T) { eachWay(t, graceEnds) }
 
 func graceEnds(t *testing.T, way func(*Config)) {
-	const grace = 5 * time.Second // enough for the child to be heard on a busy machine
+	const grace = 5 * time.Second // enough for the child to report on a busy machine
 	e, h, dir, pids := graceful(t, way, grace, "stubborn", 0)
 	began := time.Now()
 	e.pool.Kill(h.id)
-	if h.wait(t).ends() != "terminated" {
-		t.Error(h.ends())
+	if h.wait(t).summary() != "terminated" {
+		t.Error(h.summary())
 	}
 	if took := time.Since(began); took < grace {
 		t.Errorf("ended after %s, the grace is %s", took, grace)
@@ -100,8 +101,8 @@ func graceEnds(t *testing.T, way func(*Config)) {
 	}
 }
 
-// What a function leaves running is asked to end after it, and the log names it. What ends by
-// itself is not named.
+// Processes that a function leaves running are asked to terminate after it returns, and are named
+// in the log. Those that exit by themselves are not named.
 func TestLeftRunning(t *testing.T) { eachWay(t, leftRunning) }
 
 func leftRunning(t *testing.T, way func(*Config)) {
@@ -134,7 +135,7 @@ func leftRunning(t *testing.T, way func(*Config)) {
 	}
 }
 
-// The fence kills at once, also those that were promised time.
+// The fence kills immediately, even during a grace period.
 func TestFenceWaitsForNoGrace(t *testing.T) { eachWay(t, fenceWaitsForNoGrace) }
 
 func fenceWaitsForNoGrace(t *testing.T, way func(*Config)) {
@@ -161,7 +162,7 @@ func fenceWaitsForNoGrace(t *testing.T, way func(*Config)) {
 				}
 				fence(e.pool)
 				if h.wait(t); h.over != "lost" {
-					t.Errorf("ended as %q", h.ends())
+					t.Errorf("ended as %q", h.summary())
 				}
 				if _, ok := allGone(pids, 5*time.Second); !ok {
 					t.Error("a process outlives the fence")
@@ -174,13 +175,13 @@ func fenceWaitsForNoGrace(t *testing.T, way func(*Config)) {
 	}
 }
 
-// Bodies do not inherit that the supervisor minds no signals: what they start ends when they ask
-// for it.
+// Bodies do not inherit the supervisor's ignored signals, so they can terminate the processes that
+// they start.
 func TestSubProcessesCanBeTerminated(t *testing.T) { eachWay(t, subProcessesCanBeTerminated) }
 
 func subProcessesCanBeTerminated(t *testing.T, way func(*Config)) {
 	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"flood"} })
-	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.ends() != "terminated -15" {
-		t.Error(h.ends())
+	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated -15" {
+		t.Error(h.summary())
 	}
 }

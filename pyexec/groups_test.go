@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// needGroups skips the test if cgroups cannot be made here. COFLUX_TEST_GROUPS=must forbids it.
+// needGroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// skipping.
 func needGroups(t *testing.T) confine.Groups {
 	t.Helper()
 	g := confine.OpenGroups()
@@ -24,7 +25,7 @@ func needGroups(t *testing.T) confine.Groups {
 	return g
 }
 
-// What the processes of an execution use together is bounded, wherever they have gone to.
+// The combined memory of an execution's processes is limited, wherever they have moved.
 func TestMemoryOfAllTogether(t *testing.T) {
 	needGroups(t)
 	eachWay(t, memoryOfAllTogether)
@@ -32,7 +33,7 @@ func TestMemoryOfAllTogether(t *testing.T) {
 
 func memoryOfAllTogether(t *testing.T, way func(*Config)) {
 	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"limited"} })
-	if e.pool.code.generation == 0 { // limits of targets are known from then on
+	if e.pool.code.generation == 0 { // the limits of targets are known after discovery
 		if _, err := e.pool.Discover(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +46,7 @@ func memoryOfAllTogether(t *testing.T, way func(*Config)) {
 		{4, 60, "terminated internal EOF: the process ended without a result (killed by signal 9, killed: with all that it had started it has used more memory than its limit of 128 MiB)"},
 	} {
 		h := e.start(Job{Module: "limited", Target: "spreads", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})
-		if got := h.wait(t).ends(); got != c.want {
+		if got := h.wait(t).summary(); got != c.want {
 			t.Errorf("%d times %d MiB: %s\nwant %s", c.processes, c.size, got, c.want)
 		}
 	}
@@ -54,7 +55,7 @@ func memoryOfAllTogether(t *testing.T, way func(*Config)) {
 	}
 }
 
-// groups are the cgroups of the engine's executors.
+// groups returns the cgroups of the engine's executors.
 func (e *engine) groups() []string {
 	left, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.Boot, "/", "-")+"-*"))
 	if err != nil {
@@ -63,7 +64,7 @@ func (e *engine) groups() []string {
 	return left
 }
 
-// Where no group can be made, an execution with a limit runs all the same, and it is said once.
+// If no cgroup can be created, an execution with a limit still runs, and this is reported once.
 func TestNoGroups(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -75,14 +76,14 @@ func TestNoGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			said := &lines{}
+			said := &logRecorder{}
 			e := newEngine(t, func(cfg *Config) {
 				cfg.Modules, cfg.Limits = []string{"limited"}, confine.Limits{Memory: 1 << 30}
 				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: said})
 			}, func(p *Pool) { p.openGroups = func() confine.Groups { return c.groups } })
 			for range 2 {
-				if h := e.start(Job{Module: "limited", Target: "child"}).wait(t); !strings.HasPrefix(h.ends(), "terminated \"") {
-					t.Error(h.ends())
+				if h := e.start(Job{Module: "limited", Target: "child"}).wait(t); !strings.HasPrefix(h.summary(), "terminated \"") {
+					t.Error(h.summary())
 				}
 			}
 			got := said.get()

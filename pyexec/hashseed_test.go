@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A node learns the seed when it joins, by which time its fork servers and idle executors exist.
+// A node receives the seed when it joins, by which time its fork servers and idle executors exist.
 func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 	if os.Getenv("PYTHONHASHSEED") != "" {
 		t.Skip("the environment sets the seed")
@@ -21,7 +21,7 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 			got = append(got, hashed())
 		}
 		if e.pool.cfg.Executor == "fork" && len(e.pool.forkServers) > 0 {
-			e.imported()
+			e.waitImported()
 		}
 		if again := hashed(); got[0] == got[1] || got[0] != got[2] || got[0] != again {
 			t.Errorf("with the seeds 7, 8, 7 and 7, the hashes are %v and %s", got, again)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Executions leave no descriptors, files, zombies or processes behind. COFLUX_SLOW=1 makes it 300.
+// Executions leave no descriptors, files, zombies or processes behind. COFLUX_SLOW=1 runs 300
+// executions.
 func TestNothingLeaks(t *testing.T) { eachWay(t, nothingLeaks) }
 
 func nothingLeaks(t *testing.T, way func(*Config)) {
@@ -46,7 +47,7 @@ func nothingLeaks(t *testing.T, way func(*Config)) {
 		for _, h := range hs {
 			h.wait(t)
 		}
-		e.settled(3)
+		e.waitIdle(3)
 	}
 	sup := e.pool.supervisor.PID()
 	count := func() [4]int {
@@ -76,7 +77,8 @@ func nothingLeaks(t *testing.T, way func(*Config)) {
 	}
 }
 
-// Descriptors of the node itself are counted alone, because other tests run at the same time.
+// The node's own descriptors are counted in a non-parallel test, because concurrent tests would
+// affect the count.
 func TestNoDescriptorLeaks(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Warm = 2 })
 	mine := func() int {
@@ -84,12 +86,12 @@ func TestNoDescriptorLeaks(t *testing.T) {
 		return len(fds)
 	}
 	e.run("noop")
-	e.settled(2)
+	e.waitIdle(2)
 	before := mine()
 	for range 10 {
 		e.run("noop")
 	}
-	e.settled(2)
+	e.waitIdle(2)
 	for end := time.Now().Add(5 * time.Second); mine() > before; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%d descriptors before, %d after", before, mine())

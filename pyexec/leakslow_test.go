@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// 5,000 executions, eight at a time, while executors, fork servers and supervisors are killed: each
-// ends, and in the end nothing is there that was not there in the beginning.
+// The test runs 5,000 executions, eight at a time, while executors, fork servers and supervisors
+// are killed. Every execution ends, and nothing leaks.
 func TestNothingLeaksInTheLongRun(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("it takes minutes; set COFLUX_SLOW=1")
@@ -56,9 +56,9 @@ func TestNothingLeaksInTheLongRun(t *testing.T) {
 			h.wait(t)
 		}
 	}
-	e.counted(t)
+	e.countResources(t)
 	round(50)
-	before := e.counted(t)
+	before := e.countResources(t)
 	for i := range 50 {
 		round(100)
 		switch i % 10 {
@@ -71,23 +71,23 @@ func TestNothingLeaksInTheLongRun(t *testing.T) {
 				syscall.Kill(all[r.IntN(len(all))], syscall.SIGKILL)
 			}
 		case 9:
-			e.killGuard(t)
+			e.killSupervisor(t)
 		}
 	}
-	e.imported()
-	after := e.counted(t)
+	e.waitImported()
+	after := e.countResources(t)
 	if after.worse(before) {
 		t.Errorf("%+v before, %+v after", before, after)
 	}
 }
 
-// killGuard kills the supervisor as the kernel would, and puts the pool back into service.
-func (e *engine) killGuard(t *testing.T) {
+// killSupervisor kills the supervisor as the kernel would, and puts the pool back into service.
+func (e *engine) killSupervisor(t *testing.T) {
 	t.Helper()
 	sup := e.pool.supervisor
 	sup.Kill()
 	<-sup.Down()
-	if left := marks(e.pool.cfg.Boot); left > 0 {
+	if left := countMarked(e.pool.cfg.Boot); left > 0 {
 		t.Errorf("%d processes outlive their supervisor", left)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -108,8 +108,8 @@ func (e *engine) fenced() bool {
 	return e.pool.state == stateFenced
 }
 
-// marks counts the living processes of a boot.
-func marks(boot string) int {
+// countMarked counts the live processes of a boot.
+func countMarked(boot string) int {
 	n := 0
 	all, _ := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range all {
@@ -122,7 +122,7 @@ func marks(boot string) int {
 	return n
 }
 
-// counts is what could leak.
+// counts holds the numbers of resources that could leak.
 type counts struct {
 	Node, Guard, ForkServers int // open descriptors
 	Children, Marked         int // processes
@@ -135,13 +135,13 @@ func (c counts) worse(than counts) bool {
 		c.Marked > than.Marked || c.Dirs > maxSpareDirs || c.Files > 0
 }
 
-// counted waits until the pool is at rest and counts.
-func (e *engine) counted(t *testing.T) counts {
+// countResources waits until the pool is idle and counts its resources.
+func (e *engine) countResources(t *testing.T) counts {
 	t.Helper()
 	count := func() counts {
 		sup := e.pool.supervisor.PID()
 		c := counts{
-			Node: openIn(os.Getpid()), Guard: openIn(sup), Children: childrenOf(sup), Marked: marks(e.pool.cfg.Boot),
+			Node: openIn(os.Getpid()), Guard: openIn(sup), Children: childrenOf(sup), Marked: countMarked(e.pool.cfg.Boot),
 		}
 		for _, pid := range e.pids() {
 			c.ForkServers += openIn(pid)
@@ -155,7 +155,7 @@ func (e *engine) counted(t *testing.T) counts {
 	same := 0
 	last := counts{}
 	for end := time.Now().Add(30 * time.Second); same < 20 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		e.settled(4)
+		e.waitIdle(4)
 		now := count()
 		if same++; now != last {
 			same, last = 0, now

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// An execution ends with its own lease, which the pool or the supervisor enforces. Others go on,
-// and new ones begin once there is contact again.
+// An execution ends when its own lease expires, which the pool or the supervisor enforces. Others
+// continue, and new ones start once contact is restored.
 func TestLeasesEndOneByOne(t *testing.T) { eachWay(t, leasesEndOneByOne) }
 
 func leasesEndOneByOne(t *testing.T, way func(*Config)) {
@@ -26,28 +26,29 @@ func leasesEndOneByOne(t *testing.T, way func(*Config)) {
 			e.pool.Extend(long.id, time.Hour)
 			e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
 			expire(e, short)
-			if short.wait(t).ends() != "lost" {
-				t.Errorf("the short one ended as %q", short.ends())
+			if short.wait(t).summary() != "lost" {
+				t.Errorf("the short one ended as %q", short.summary())
 			}
 			for !e.pool.leaseExpired() {
 				time.Sleep(time.Millisecond)
 			}
-			if h := e.run("echo", 1); h.ends() != "lost" {
-				t.Errorf("one that begins without contact ended as %q", h.ends())
+			if h := e.run("echo", 1); h.summary() != "lost" {
+				t.Errorf("one that begins without contact ended as %q", h.summary())
 			}
 			release()
-			if long.wait(t).ends() != "terminated null" {
-				t.Errorf("the long one ended as %q", long.ends())
+			if long.wait(t).summary() != "terminated null" {
+				t.Errorf("the long one ended as %q", long.summary())
 			}
 			e.pool.AliveUntil(supervisor.Boottime() + int64(time.Hour))
-			if h := e.run("echo", 1); h.ends() != "terminated 1" {
-				t.Errorf("with contact again: %s", h.ends())
+			if h := e.run("echo", 1); h.summary() != "terminated 1" {
+				t.Errorf("with contact again: %s", h.summary())
 			}
 		})
 	}
 }
 
-// hold starts an execution and waits until its function runs. It returns when release is called.
+// hold starts an execution and waits until its function runs. The function returns when release is
+// called.
 func (e *engine) hold(t *testing.T) (h *testHost, release func()) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "running")
@@ -61,7 +62,7 @@ func (e *engine) hold(t *testing.T) (h *testHost, release func()) {
 	}
 }
 
-// pid of the process in which the execution runs, 0 before it has one.
+// pid returns the id of the execution's process, or 0 if it has none yet.
 func (h *testHost) pid(p *Pool) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

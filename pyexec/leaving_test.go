@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Threads and exit handlers go on after the value. After an error, which another attempt may
-// follow, they have 5 s. What is cut is named in the log of the execution.
+// Threads and exit handlers keep running after a value is returned. After an error, which another
+// attempt may follow, they have 5 s. Whatever is cut short is named in the execution's log.
 func TestWorkAfterTheResult(t *testing.T) { eachWay(t, workAfterTheResult) }
 
 func workAfterTheResult(t *testing.T, way func(*Config)) {
@@ -47,14 +47,14 @@ func workAfterTheResult(t *testing.T, way func(*Config)) {
 	}
 }
 
-// An execution that asks for its suspension hears that it is granted before its process ends.
+// An execution that requests suspension receives the confirmation before its process ends.
 func TestSuspensionIsAnswered(t *testing.T) { eachWay(t, suspensionIsAnswered) }
 
 func suspensionIsAnswered(t *testing.T, way func(*Config)) {
 	e := newEngine(t, way)
 	file := filepath.Join(t.TempDir(), "answered")
-	if h := e.run("hears_of_suspension", file); h.ends() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 good night" {
-		t.Error(h.ends(), h.logs)
+	if h := e.run("hears_of_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 good night" {
+		t.Error(h.summary(), h.logs)
 	}
 	if _, err := os.Stat(file); err != nil {
 		t.Error("it was not answered")

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// What an execution has written to its working directory is gone with it, so its log says that,
-// before the result.
+// Files that an execution writes to its working directory are deleted with it, which its log
+// reports before the result.
 func TestLeftFiles(t *testing.T) { eachWay(t, leftFilesAreTold) }
 
 func leftFilesAreTold(t *testing.T, way func(*Config)) {
@@ -17,7 +17,7 @@ func leftFilesAreTold(t *testing.T, way func(*Config)) {
 	for _, c := range []struct {
 		target string
 		args   []any
-		want   string // "" = nothing is said
+		want   string // "" = nothing is logged
 	}{
 		{"noop", nil, ""},
 		{"write_files", []any{[]string{}, "return"}, ""},
@@ -37,15 +37,15 @@ func leftFilesAreTold(t *testing.T, way func(*Config)) {
 		said := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool { return !strings.Contains(line, "working directory") })
 		switch {
 		case h.over != "terminated":
-			t.Errorf("%v: %s", c.args, h.ends())
+			t.Errorf("%v: %s", c.args, h.summary())
 		case c.want == "" && len(said) > 0, c.want != "" && (len(said) != 1 || !strings.HasPrefix(said[0], c.want)):
-			t.Errorf("%v: %q %s", c.args, said, h.ends())
+			t.Errorf("%v: %q %s", c.args, said, h.summary())
 		}
 	}
 }
 
-// Questions about relative paths are answered with "there is nothing", and not with an error. If
-// the project has the path, the log says where.
+// Queries about relative paths find nothing instead of failing. If the path exists in the project,
+// the log reports where.
 func TestUnseenFiles(t *testing.T) { eachWay(t, unseenFilesAreTold) }
 
 func unseenFilesAreTold(t *testing.T, way func(*Config)) {
@@ -70,7 +70,7 @@ func unseenFilesAreTold(t *testing.T, way func(*Config)) {
 			return !strings.Contains(line, "found nothing") && !strings.Contains(line, "Relative paths")
 		})
 		if h.over != "terminated" || (h.res.Error != nil) != (c.how == "raise") || (c.want == "") != (len(said) == 0) || !strings.Contains(strings.Join(said, ""), c.want) {
-			t.Errorf("%s %s: %q %s", c.how, c.path, said, h.ends())
+			t.Errorf("%s %s: %q %s", c.how, c.path, said, h.summary())
 		}
 	}
 }

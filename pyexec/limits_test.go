@@ -15,8 +15,8 @@ import (
 
 const unlimited = "-1"
 
-// burners use a processor up, each with the executors of one way; the limit is set in the same way
-// for all.
+// burners lists targets that saturate a CPU, each for one executor mode. The limit is set the same
+// way in all modes.
 var burners = map[string]func(*engine) bool{
 	"burns":            func(e *engine) bool { return !e.pool.py.fork },
 	"burns_stubbornly": func(e *engine) bool { return e.allImported() },
@@ -65,17 +65,17 @@ func limits(t *testing.T, way func(*Config)) {
 			if burns, ok := burners[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !burns(free) {
 				t.Skip("it needs a processor for a second or two: every way runs with COFLUX_SLOW=1")
 			}
-			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).ends(); !strings.HasPrefix(got, c.want) {
+			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {
 				t.Errorf("ended as %s\nwant %s", got, c.want)
 			}
 		})
 	}
 	if h := free.start(Job{Module: "limited", Target: "unbounded"}).wait(t); !strings.Contains(string(h.value), "["+unlimited+","+unlimited+"]") {
-		t.Errorf("without limits: %s", h.ends())
+		t.Errorf("without limits: %s", h.summary())
 	}
 }
 
-// The node is easier to keep alive than what it runs.
+// The node has a higher priority for staying alive than its executions.
 func TestExecutionsComeAfterTheNode(t *testing.T) { eachWay(t, executionsComeAfterTheNode) }
 
 func executionsComeAfterTheNode(t *testing.T, way func(*Config)) {
@@ -83,14 +83,15 @@ func executionsComeAfterTheNode(t *testing.T, way func(*Config)) {
 	var mine, guards, nice, guardNice int
 	h := e.start(Job{Module: "limited", Target: "scores"}).wait(t)
 	if _, err := fmt.Sscanf(string(h.value), "[%d,%d,%d,%d]", &mine, &guards, &nice, &guardNice); err != nil {
-		t.Fatal(h.ends())
+		t.Fatal(h.summary())
 	}
 	if mine != min(guards+500, 1000) || nice != min(guardNice+5, 19) {
 		t.Errorf("OOM score %d, the supervisor's is %d; nice %d, the supervisor's is %d", mine, guards, nice, guardNice)
 	}
 }
 
-// memoryGroup makes a cgroup that holds little, and returns what puts a process into it.
+// memoryGroup creates a cgroup with a small memory limit, and returns a function that moves a
+// process into it.
 func memoryGroup(t *testing.T, size int) func(pid int) {
 	t.Helper()
 	name := fmt.Sprintf("coflux-test-%d", os.Getpid())
@@ -100,8 +101,8 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 			continue
 		}
 		t.Cleanup(func() { os.Remove(dir) })
-		// The kernel makes the file where the group can have a limit. Elsewhere, as in the
-		// directory that holds the groups of version 1, writing it would only make a file.
+		// The kernel creates the file if the cgroup can have a limit. Elsewhere, as in the
+		// directory that holds the version 1 cgroups, writing it would only create a regular file.
 		if _, err := os.Stat(filepath.Join(dir, limit)); err != nil {
 			continue
 		}
@@ -117,19 +118,18 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 	return nil
 }
 
-// An execution that the kernel ends because memory is short says so; one that ends itself the same
-// way does not.
+// An OOM-killed execution is reported as such. One that kills itself with the same signal is not.
 func TestOutOfMemory(t *testing.T) {
 	put := memoryGroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
-	if h := e.start(Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.ends(), "memory") {
-		t.Errorf("nothing was short: %s", h.ends())
+	if h := e.start(Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.summary(), "memory") {
+		t.Errorf("nothing was short: %s", h.summary())
 	}
 	dir := t.TempDir()
 	h := e.start(Job{Module: "limited", Target: "eats", Arguments: values(t, dir)})
 	put(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
-	if got := h.wait(t).ends(); !strings.Contains(got, "(killed by signal 9, killed: the kernel ended a process at that time because memory was short") {
+	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel ended a process at that time because memory was short") {
 		t.Errorf("ended as %s", got)
 	}
 }

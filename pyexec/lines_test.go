@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What forked processes print and log arrives as from the execution itself: whole lines, with level
-// and logger.
+// Output and logs of forked processes arrive like those of the execution itself: as whole lines,
+// with level and logger.
 func TestLogsOfForkedProcesses(t *testing.T) { eachWay(t, logsOfForkedProcesses) }
 
 func logsOfForkedProcesses(t *testing.T, way func(*Config)) {
@@ -48,15 +48,15 @@ def fork():
 	slices.Sort(want)
 	slices.Sort(h.logs)
 	if diff := cmp.Diff(want, h.logs); diff != "" {
-		t.Error(h.ends(), diff)
+		t.Error(h.summary(), diff)
 	}
 	h = e.start(Job{Module: "m", Target: "fork"}).wait(t)
 	if diff := cmp.Diff([]string{"1 parent", "2 child"}, h.logs); diff != "" {
-		t.Error(h.ends(), diff)
+		t.Error(h.summary(), diff)
 	}
 }
 
-// The parts of a line are joined until it ends, something else is logged, or nothing comes for a
+// The parts of a line are joined until it ends, something else is logged, or output pauses for a
 // while.
 func TestPartsOfLines(t *testing.T) {
 	t.Parallel()
@@ -81,12 +81,12 @@ def t():
 	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
 	want := []string{"1 " + strings.Repeat(".", 20) + " done", "1 begun", "2 other", "1  and ended", "1 long", "1 after the pause", "1 the end"}
 	if diff := cmp.Diff(want, h.logs); diff != "" {
-		t.Error(h.ends(), diff)
+		t.Error(h.summary(), diff)
 	}
 }
 
-// A message may stand behind the beginning of another process's line, and what only looks like one
-// is output.
+// A message may follow a partial line of another process. Text that only resembles a message is
+// treated as output.
 func TestCutMessage(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]struct {
@@ -105,7 +105,7 @@ func TestCutMessage(t *testing.T) {
 	}
 }
 
-// Messages of the SDK are read without the json package, and mean the same.
+// SDK messages are parsed without the json package, with the same result.
 func TestSplitMessage(t *testing.T) {
 	t.Parallel()
 	for line, ok := range map[string]bool{

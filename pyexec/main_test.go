@@ -38,12 +38,12 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// prepared is what every engine needs and what takes longer than most tests: the path of the
-// interpreter, and the embedded package, unpacked and compiled.
+// prepared holds what every engine needs and what takes longer to set up than most tests run: the
+// path of the interpreter, and the embedded package, unpacked and compiled.
 type prepared struct{ python, sdk string }
 
-// base prepares them once. TestPackage and others that are about the search and the package do
-// without.
+// base prepares the interpreter and the package once. TestPackage and other tests of the
+// interpreter search and the package do without it.
 var base = sync.OnceValues(func() (prepared, error) {
 	found, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
@@ -60,7 +60,8 @@ var base = sync.OnceValues(func() (prepared, error) {
 	return prepared{found.Executable, sdk}, compileSDK(area{}, sdk, found)
 })
 
-// scratch is a scratch directory that has the embedded package already, and the interpreter.
+// scratch returns a scratch directory that already contains the embedded package, and the
+// interpreter.
 func scratch(t testing.TB) (dir, python string) {
 	t.Helper()
 	b, err := base()
@@ -77,12 +78,12 @@ func scratch(t testing.TB) (dir, python string) {
 // executorTestEnv chooses Config.Executor for the tests that do not try both.
 const executorTestEnv = "COFLUX_TEST_EXECUTOR"
 
-// ahead as Config.Executor of a newEngine is fork, with the modules discovered and imported by fork
-// servers.
+// ahead is a value of Config.Executor for newEngine. It means fork, with the modules already
+// discovered and imported by fork servers.
 const ahead = "ahead"
 
-// eachWay runs a test with executors that are forked from a process that has imported the module.
-// With COFLUX_SLOW=1, it also runs with those that are forked without it, and with spawned ones.
+// eachMode runs a test with executors forked from a process that has imported the module. With
+// COFLUX_SLOW=1, it also runs with executors forked without the import, and with spawned ones.
 func eachWay(t *testing.T, test func(*testing.T, func(*Config))) {
 	t.Parallel()
 	ways := []string{ahead}
@@ -105,11 +106,11 @@ func slow(t *testing.T) {
 	}
 }
 
-// engine is the smallest thing that answers executions: it runs what they submit in the same pool.
+// engine is a minimal host for executions. It runs what they submit in the same pool.
 type engine struct {
 	t    testing.TB
 	pool *Pool
-	// reads is for how long streams are read; 0 = they are refused.
+	// reads is how long streams are read; 0 means that they are refused.
 	reads time.Duration
 
 	mu    sync.Mutex
@@ -117,7 +118,7 @@ type engine struct {
 	execs map[string]*testHost
 }
 
-// testHost collects what one execution says. ended is closed by its last call.
+// testHost records the messages of one execution. Its last call closes ended.
 type testHost struct {
 	e     *engine
 	id    string
@@ -127,7 +128,7 @@ type testHost struct {
 	group []string
 	res   *Result
 	used  []Usage
-	value json.RawMessage // the result's, file or not
+	value json.RawMessage // the result's value, inline or from a file
 	refs  []string        // the result's references, fragments with their content in place of the file
 	over  string          // terminated | lost
 	got   chan struct{}   // closed with the result, or at the end
@@ -177,13 +178,13 @@ func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine 
 		if _, err := p.Discover(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		e.imported()
+		e.waitImported()
 	}
 	return e
 }
 
-// imported waits until every module that serves is imported by a fork server.
-func (e *engine) imported() {
+// waitImported waits until every served module is imported by a fork server.
+func (e *engine) waitImported() {
 	e.t.Helper()
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if e.allImported() {
@@ -319,7 +320,7 @@ func (h *testHost) Input(_ InputRequest, reply func(InputReply, error)) {
 	reply(InputReply{}, &RequestError{Code: "input_error", Message: "nobody answers here"})
 }
 
-// Suspend ends the execution, as a Host has to.
+// Suspend ends the execution, as a Host must.
 func (h *testHost) Suspend(_ SuspendRequest, reply func(error)) {
 	reply(nil)
 	h.e.pool.Kill(h.id)

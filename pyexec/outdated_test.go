@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Refresh serves what was saved just before, and Outdated names what could not be imported.
+// Refresh serves code that was just saved, and Outdated reports what could not be imported.
 func TestRefresh(t *testing.T) {
 	t.Parallel()
 	r := newWatching(t, nil, []string{"m"}, map[string]string{"m.py": constant("0")})
@@ -26,7 +26,7 @@ func TestRefresh(t *testing.T) {
 			t.Errorf("after the import, %q is outdated, not %q", got, c.outdated)
 		}
 		if h := r.start(Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.answer {
-			t.Errorf("%s: %s", c.text, h.ends())
+			t.Errorf("%s: %s", c.text, h.summary())
 		}
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// forms are tasks and workflows of each kind. The file REPORT gets what their processes import.
+// forms defines tasks and workflows of each kind. The imports of their processes are written to the
+// file REPORT.
 const forms = `
 import os, sys
 from coflux import Checkpoint, Streams, task, workflow
@@ -76,7 +77,7 @@ def stream():
     yield 2
 `
 
-// models is a workflow with arguments of pydantic, for interpreters that have it.
+// models defines a workflow with pydantic arguments, for interpreters that have pydantic.
 const models = `
 from pydantic import BaseModel
 
@@ -89,8 +90,8 @@ def order(order: Order):
     return order
 `
 
-// What one execution imports, each one imports again. So the process from which they are forked has
-// imported all of it.
+// Anything that one execution imports, every execution would import again, so the process that they
+// are forked from imports all of it.
 func TestForkedProcessesImportNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -137,7 +138,7 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 	}
 }
 
-// A module of the user that is called like one of Python's is the user's, as it is under python.
+// A user module shadows a standard library module of the same name, as it does under python.
 func TestOwnModulesWithNamesOfPythons(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{
@@ -146,6 +147,6 @@ func TestOwnModulesWithNamesOfPythons(t *testing.T) {
 	})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"m"} })
 	if h := e.start(Job{Module: "m", Target: "t", Outside: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
-		t.Error(h.ends())
+		t.Error(h.summary())
 	}
 }

@@ -40,8 +40,8 @@ func TestWrongPython(t *testing.T) {
 	}
 }
 
-// The embedded package is used whatever is installed: PyPI has another project's, and ours may be
-// of another release.
+// The embedded package is used regardless of what is installed: the package on PyPI belongs to
+// another project, and ours may be from another release.
 func TestInstalledPackage(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -73,7 +73,7 @@ func TestInstalledPackage(t *testing.T) {
 	}
 }
 
-// A power cut may leave files empty, cut or missing. The next start replaces them.
+// A power failure may leave files empty, truncated or missing. The next start replaces them.
 func TestDamagedPackage(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -114,7 +114,7 @@ func TestDamagedPackage(t *testing.T) {
 	}
 }
 
-// Sub-processes find the programs of the environment first, as after its activation.
+// Subprocesses find the programs of the environment first, as if it had been activated.
 func TestProgramsOfTheEnvironment(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

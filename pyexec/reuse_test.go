@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// act is what a call of again.act finds in its process.
+// act is the process state that a call of again.act observes.
 type act struct {
 	PID      int      `json:"pid"`
 	Calls    int      `json:"calls"`
@@ -49,7 +49,7 @@ func (e *engine) act(job Job, args ...any) (act, *testHost) {
 	return a, h
 }
 
-// discovered makes targets of the module known, where it was not done yet.
+// discovered discovers the targets of the module, unless that was already done.
 func (e *engine) discovered() *engine {
 	e.t.Helper()
 	if _, err := e.pool.Discover(e.t.Context()); err != nil {
@@ -58,8 +58,8 @@ func (e *engine) discovered() *engine {
 	return e
 }
 
-// The process of a call runs the next one, which finds it as the first one did. It gets no other
-// call if something of the last one is left.
+// A process is reused for the next call, which finds it in the same state as the first did. It is
+// not reused if the last call left something behind.
 func TestReusedProcesses(t *testing.T) { eachWay(t, reusedProcesses) }
 
 func reusedProcesses(t *testing.T, way func(*Config)) {
@@ -98,7 +98,7 @@ func reusedProcesses(t *testing.T, way func(*Config)) {
 	}
 }
 
-// What a call has started and left elsewhere is gone before the next one begins.
+// Processes that a call started and detached are gone before the next call starts.
 func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
@@ -117,7 +117,7 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 	}
 }
 
-// What is said too late of one execution reaches no other one of the same process.
+// A late message about one execution does not affect another execution in the same process.
 func TestLateWordsOfReusedProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
@@ -138,7 +138,7 @@ func TestLateWordsOfReusedProcesses(t *testing.T) {
 		case <-time.After(time.Millisecond):
 		}
 	}
-	for logged := 0; logged == 0; time.Sleep(time.Millisecond) { // a job that the process has not read yet would survive its end
+	for logged := 0; logged == 0; time.Sleep(time.Millisecond) { // a job that the process has not read yet would survive its exit
 		y.mu.Lock()
 		logged = len(y.logs)
 		y.mu.Unlock()
@@ -152,12 +152,12 @@ func TestLateWordsOfReusedProcesses(t *testing.T) {
 	}
 	select {
 	case <-y.ended:
-		t.Fatalf("the other execution was ended: %s", y.ends())
+		t.Fatalf("the other execution was ended: %s", y.summary())
 	case <-time.After(200 * time.Millisecond):
 	}
 	e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
-	if y.wait(t).ends() != "lost" {
-		t.Errorf("it has the lease of the one before: %s", y.ends())
+	if y.wait(t).summary() != "lost" {
+		t.Errorf("it has the lease of the one before: %s", y.summary())
 	}
 }
 
@@ -167,12 +167,12 @@ func (e *executor) hasBody(x *execution) bool {
 	return e.execution == x
 }
 
-// An execution is not lost with an idle process that dies before it has read of it.
+// An execution is not lost if an idle process dies before reading its job.
 func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
 	first, h := e.act(Job{})
-	if first.PID == 0 { // which would stop this process
+	if first.PID == 0 { // pid 0 would stop this process
 		t.Fatalf("%+v", h.res)
 	}
 	if err := unix.Kill(first.PID, unix.SIGSTOP); err != nil {
@@ -189,7 +189,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	for h.pid(e.pool) != first.PID {
 		time.Sleep(time.Millisecond)
 	}
-	time.Sleep(50 * time.Millisecond) // it is in the pipe
+	time.Sleep(50 * time.Millisecond) // the job is in the pipe
 	if err := unix.Kill(first.PID, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -198,8 +198,8 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	}
 }
 
-// Only executions that may see each other's memory share a process, and what an idle one holds is
-// freed for others that need it.
+// Only executions that may see each other's memory share a process, and the resources of an idle
+// process are freed for others that need them.
 func TestWhoSharesProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
@@ -262,8 +262,8 @@ func TestIdleProcessesEnd(t *testing.T) {
 	gone(old)
 }
 
-// Batches of map share a process if each would import the module itself; other calls and other runs
-// never do. Threads of the module itself do not end the process.
+// Batches of map share a process if each would otherwise import the module itself. Other calls and
+// other runs never do. Threads started by the module itself do not end the process.
 func TestBatchesShareAnImport(t *testing.T) {
 	t.Parallel()
 	const thread = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
@@ -272,7 +272,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 	e := newEngine(t, func(c *Config) {
 		c.Executor, c.Path, c.Modules, c.Keep = "fork", []string{dir}, []string{"unfit", "fit"}, 2
 	}).discovered()
-	for end := time.Now().Add(30 * time.Second); !e.decided(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the modules are still being imported")
 		}
@@ -300,8 +300,8 @@ func TestBatchesShareAnImport(t *testing.T) {
 
 var number = regexp.MustCompile(`\d+`)
 
-// decided reports whether no fork server is starting.
-func (e *engine) decided() bool {
+// serversSettled reports whether no fork server is starting.
+func (e *engine) serversSettled() bool {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
 	return !slices.ContainsFunc(e.pool.recent, func(fs *forkServer) bool { return fs.state == serverStarting })

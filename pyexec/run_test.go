@@ -83,12 +83,11 @@ func TestDeepRecursion(t *testing.T) {
 		depth = 50
 	}
 	if h := e.run("count_down", depth); string(h.value) != strconv.Itoa(depth) {
-		t.Error(h.ends())
+		t.Error(h.summary())
 	}
 }
 
-// vector is one value as sdk/tests/vectors.json has it; a fragment holds its content in place of
-// its file.
+// vector is one value of sdk/tests/vectors.json. A fragment holds its content in place of its file.
 type vector struct {
 	Python     string            `json:"python"`
 	Back       string            `json:"back"`
@@ -96,8 +95,8 @@ type vector struct {
 	References []json.RawMessage `json:"references"`
 }
 
-// The vectors that the Python package is tested with go through an execution unchanged: the same
-// text, the same fragments.
+// The test vectors of the Python package pass through an execution unchanged, with the same text
+// and the same fragments.
 func TestVectors(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("sdk/tests/vectors.json")
@@ -110,7 +109,7 @@ func TestVectors(t *testing.T) {
 	}
 	e := newEngine(t, nil)
 	dir := t.TempDir()
-	// All in one list: each value takes a process otherwise.
+	// Use one list, because otherwise each value takes a process.
 	var values, references []string
 	arg := Value{Type: "inline", Format: "json"}
 	for _, v := range vectors {

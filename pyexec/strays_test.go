@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A process in a session of its own that is just becoming another program, so that its mark and its
-// environment cannot be read, ends with its execution all the same. Without the care for that, a
-// few in a thousand stay.
+// A process in its own session that is in the middle of an exec, so that its mark and its
+// environment cannot be read, still ends with its execution. Without special handling, a few in a
+// thousand survive.
 func TestStraysThatAreNew(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes half a minute: set COFLUX_SLOW=1")
@@ -39,8 +39,8 @@ func TestStraysThatAreNew(t *testing.T) {
 	all.Wait()
 }
 
-// Sub-processes end with their execution, whatever ends it, also those that have neither its group
-// nor its session nor its environment.
+// Subprocesses end with their execution, whatever ends it, including those that share neither its
+// process group, session nor environment.
 func TestNothingEscapes(t *testing.T) { eachWay(t, nothingEscapes) }
 
 func nothingEscapes(t *testing.T, way func(*Config)) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A generator that does not stop when its stream has ended is no thread that may go on for as long
-// as --linger says.
+// A generator that does not stop when its stream has ended is not treated as a thread that may run
+// for as long as --linger allows.
 func TestLeavingAGeneratorThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Linger = time.Hour })

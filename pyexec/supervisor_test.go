@@ -19,8 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// helperEnv makes the test binary a node: scratch directory, address of a peer, lease in
-// milliseconds (0 = none).
+// helperEnv makes the test binary act as a node. Its value is the scratch directory, the address of
+// a peer, and the lease in milliseconds (0 = none).
 const helperEnv = "COFLUX_TEST_NODE"
 
 const helperBoot = "helper/"
@@ -67,7 +67,8 @@ func helperMain(args string) {
 	}
 }
 
-// listener is a peer: it returns what is said to it; its first answer is a refusal.
+// listener starts a fake peer and returns its address and the messages that it receives. Its first
+// reply is a refusal.
 func listener(t *testing.T) (string, chan string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -133,11 +134,11 @@ func allGone(pids []int, limit time.Duration) (time.Duration, bool) {
 	return 0, false
 }
 
-func statement(t *testing.T, said chan string) {
+func statement(t *testing.T, received chan string) {
 	t.Helper()
 	for _, which := range []string{"first", "second"} {
 		select {
-		case line := <-said:
+		case line := <-received:
 			if !strings.HasPrefix(line, "gone ") {
 				t.Errorf("%s statement %q", which, line)
 			}
@@ -147,12 +148,12 @@ func statement(t *testing.T, said chan string) {
 	}
 }
 
-// A node that hangs: its executions end when their leases run out.
+// The executions of a hung node end when their leases expire.
 func TestHungNode(t *testing.T) {
 	t.Parallel()
 	const lease = 3 * time.Second
-	cmd, pids, said := startHelper(t, int(lease.Milliseconds()), "fork")
-	time.Sleep(lease * 3 / 2) // it renews: nothing may happen
+	cmd, pids, received := startHelper(t, int(lease.Milliseconds()), "fork")
+	time.Sleep(lease * 3 / 2) // the node renews, so nothing must be killed
 	for _, pid := range pids {
 		if !running(pid) {
 			t.Fatalf("process %d died under a living node", pid)
@@ -164,8 +165,8 @@ func TestHungNode(t *testing.T) {
 		t.Fatal("executions outlive the deadline of a hung node")
 	}
 	t.Logf("gone %s after SIGSTOP", took)
-	cmd.Process.Kill() // now the supervisor ends what it still keeps ready
-	statement(t, said)
+	cmd.Process.Kill() // now the supervisor ends its warm processes
+	statement(t, received)
 }
 
 func TestKilledNode(t *testing.T) {
@@ -200,14 +201,15 @@ func fenceAndRevive(t *testing.T, way func(*Config)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := newEngine(t, way)
-			// Nobody hears the supervisor: it goes on trying, and nothing may wait for it.
+			// The supervisor's peer is unreachable. It keeps retrying, and that must not block
+			// anything.
 			e.pool.SetPeers([]supervisor.Statement{{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("gone\n")}})
 			file := filepath.Join(t.TempDir(), "pids")
 			h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})
 			pids := waitPids(t, file)
 			fence(e.pool)
-			if h.wait(t).ends() != "lost" {
-				t.Errorf("ended as %q", h.ends())
+			if h.wait(t).summary() != "lost" {
+				t.Errorf("ended as %q", h.summary())
 			}
 			if _, ok := allGone(pids, 10*time.Second); !ok {
 				t.Error("reported lost, but alive")
@@ -226,14 +228,15 @@ func fenceAndRevive(t *testing.T, way func(*Config)) {
 			if err := e.pool.Revive(ctx); err != nil {
 				t.Fatal(err)
 			}
-			if h := e.run("echo", 1); h.ends() != "terminated 1" {
-				t.Errorf("after Revive: %s", h.ends())
+			if h := e.run("echo", 1); h.summary() != "terminated 1" {
+				t.Errorf("after Revive: %s", h.summary())
 			}
 		})
 	}
 }
 
-// A deadline that is moved in time is no deadline, also when the supervisor reads late.
+// A deadline that is extended in time does not fire, even if the supervisor reads the extension
+// late.
 func TestLeaseIsRenewed(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
@@ -243,8 +246,8 @@ func TestLeaseIsRenewed(t *testing.T) {
 	e.pool.AliveUntil(supervisor.Boottime() + int64(time.Hour))
 	time.Sleep(400 * time.Millisecond)
 	syscall.Kill(e.pool.supervisor.PID(), syscall.SIGCONT)
-	if h.wait(t).ends() != "terminated null" {
-		t.Errorf("ended as %q", h.ends())
+	if h.wait(t).summary() != "terminated null" {
+		t.Errorf("ended as %q", h.summary())
 	}
 }
 
@@ -263,12 +266,12 @@ func TestStop(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if h.wait(t).ends() != "lost" {
-		t.Error(h.ends())
+	if h.wait(t).summary() != "lost" {
+		t.Error(h.summary())
 	}
 	for _, o := range all {
 		if o.wait(t); o.over != "lost" && o.res == nil {
-			t.Error(o.ends())
+			t.Error(o.summary())
 		}
 	}
 	for _, pid := range pids {

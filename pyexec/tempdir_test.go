@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// A process removes the directories that dead ones of its kind have left, whenever that was, and no
-// others.
+// A process removes the directories left by dead processes of its kind, however old, and no others.
 func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)

@@ -41,7 +41,7 @@ func TestTraceback(t *testing.T) {
 	}
 }
 
-// Lines reach the handler whole and in order however the pipe cuts them.
+// Lines reach the handler whole and in order, however the pipe splits them.
 func TestTap(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -80,7 +80,7 @@ func TestTap(t *testing.T) {
 	}
 }
 
-// A progress bar's line is what it showed last.
+// The line of a progress bar is what it displayed last.
 func TestShownLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"plain": "plain", "": "", "  ": "  ", "windows\r": "windows", "\r 1%\r 2%": " 2%", "1%\r2%\r": "2%", "\r 50%\r    \r": "", "\r 50%\r    \rdone": "done",

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usedBy runs a target of the module hungry, and gives what the Host knew at its result.
+// usedBy runs a target of the module hungry, and returns the usage that the Host had received by
+// the time of the result.
 func (e *engine) usedBy(t *testing.T, target string, arguments ...any) Usage {
 	t.Helper()
 	h := e.start(Job{Module: "hungry", Target: target, Arguments: values(t, arguments...)})
@@ -22,7 +23,7 @@ func (e *engine) usedBy(t *testing.T, target string, arguments ...any) Usage {
 	}
 	h.wait(t)
 	if len(h.used) == 0 {
-		t.Fatalf("%s has used nothing: %s", target, h.ends())
+		t.Fatalf("%s has used nothing: %s", target, h.summary())
 	}
 	return h.used[0]
 }
@@ -38,7 +39,8 @@ func TestUsage(t *testing.T) {
 
 func TestUsageInGroups(t *testing.T) { usage(t, needGroups(t)) }
 
-// What the module has made at its import, and the cache of files, count for no execution.
+// Memory that the module allocated at import time, and the page cache, are not charged to any
+// execution.
 func usage(t *testing.T, groups confine.Groups) {
 	const mib = 1 << 20
 	e, grouped := hungry(t, groups), groups.Dir != ""
@@ -69,7 +71,7 @@ func usage(t *testing.T, groups confine.Groups) {
 	}
 }
 
-// inMemory reports whether temporary files are in memory, where they are no cache.
+// inMemory reports whether temporary files are on tmpfs, where they do not count as cache.
 func inMemory(t *testing.T) bool {
 	var system unix.Statfs_t
 	return unix.Statfs(t.TempDir(), &system) == nil && system.Type == unix.TMPFS_MAGIC
@@ -81,12 +83,12 @@ func TestWeightsOfGroups(t *testing.T) {
 	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
 		t.Skip("the control group has no control of the processors")
 	}
-	if got := hungry(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).ends(); got != "terminated 200" {
+	if got := hungry(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).summary(); got != "terminated 200" {
 		t.Error(got)
 	}
 }
 
-// A group that only measures does not end what a shell command has left in the background.
+// A cgroup that only measures does not kill the background processes of a shell command.
 func TestBackgroundInGroups(t *testing.T) {
 	needGroups(t)
 	eachWay(t, background)

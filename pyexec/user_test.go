@@ -16,12 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asServiceEnv makes the test's process one that is not root's and has only the capabilities that
-// the packaged service has.
+// asServiceEnv makes the test process run as a non-root user with only the capabilities of the
+// packaged service.
 const asServiceEnv = "COFLUX_TEST_AS_SERVICE"
 
-// Python runs as another user, both for root and for a service that only has the capabilities for
-// it.
+// Python runs as another user, both under root and under a service that has only the required
+// capabilities.
 func TestOtherUser(t *testing.T) {
 	if os.Getenv(asServiceEnv) == "" {
 		if os.Geteuid() != 0 {
@@ -53,7 +53,7 @@ func TestOtherUser(t *testing.T) {
 	}
 }
 
-// nobody is a user that every system has, and an interpreter that it can run.
+// nobody returns a user that exists on every system, and an interpreter that this user can run.
 func nobody(t *testing.T) (*confine.User, string) {
 	t.Helper()
 	u, err := confine.FindUser("nobody")
@@ -73,7 +73,7 @@ func nobody(t *testing.T) (*confine.User, string) {
 	return nil, ""
 }
 
-// openDir is a directory that everybody can write to, with the modules of the tests.
+// openDir returns a world-writable directory with the test modules.
 func openDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -94,15 +94,15 @@ func openDir(t *testing.T) string {
 	return dir
 }
 
-// other is a pool of another user.
-type other struct {
+// otherUserPool is a pool that runs Python as another user.
+type otherUserPool struct {
 	*engine
 	user *confine.User
-	dir  string // to which everybody can write
-	data string // which only the pool can read
+	dir  string // world-writable
+	data string // readable only by the pool
 }
 
-func newOther(t *testing.T, way string) other {
+func newOtherUserPool(t *testing.T, way string) otherUserPool {
 	t.Helper()
 	u, python := nobody(t)
 	dir := openDir(t)
@@ -118,22 +118,22 @@ func newOther(t *testing.T, way string) other {
 		if left, _ := filepath.Glob(filepath.Join(scratch, areaName, "[xl]*")); len(left) > 0 {
 			t.Errorf("files left behind: %v", left)
 		}
-		if err := confine.RemoveTree(filepath.Join(scratch, areaName, "code")); err != nil { // t.TempDir has not the right to
+		if err := confine.RemoveTree(filepath.Join(scratch, areaName, "code")); err != nil { // t.TempDir lacks the permission
 			t.Error(err)
 		}
 	})
-	return other{newEngine(t, func(c *Config) {
+	return otherUserPool{newEngine(t, func(c *Config) {
 		c.Executor, c.User, c.Scratch, c.Path, c.Modules = way, u, scratch, []string{dir}, []string{"hostile", "basic"}
 		c.Python, c.Limits.Files = python, 500
 	}), u, dir, data}
 }
 
-func (o other) hostile(t *testing.T, target string, args ...any) *testHost {
+func (o otherUserPool) hostile(t *testing.T, target string, args ...any) *testHost {
 	return o.start(Job{Module: "hostile", Target: target, Arguments: values(t, args...)})
 }
 
 func otherUser(t *testing.T, way string) {
-	o := newOther(t, way)
+	o := newOtherUserPool(t, way)
 	t.Run("identity", func(t *testing.T) { otherIdentity(t, o) })
 	t.Run("values", func(t *testing.T) { otherValues(t, o) })
 	t.Run("others", func(t *testing.T) { otherExecutions(t, o) })
@@ -158,7 +158,7 @@ func otherUser(t *testing.T, way string) {
 	}
 }
 
-func otherIdentity(t *testing.T, o other) {
+func otherIdentity(t *testing.T, o otherUserPool) {
 	var about struct {
 		UIDs, GIDs, Core, Open []int
 		Rights, Frozen         string
@@ -191,7 +191,7 @@ func otherIdentity(t *testing.T, o other) {
 
 // Values that are files pass in both directions, although neither side can read the directories of
 // the other.
-func otherValues(t *testing.T, o other) {
+func otherValues(t *testing.T, o otherUserPool) {
 	closed := filepath.Join(o.data, "blobs")
 	text, _ := json.Marshal(strings.Repeat("long ", 50_000))
 	if err := os.Mkdir(closed, 0o700); err != nil {
@@ -207,9 +207,9 @@ func otherValues(t *testing.T, o other) {
 	}
 }
 
-// Executions of one user neither find the files of each other nor touch their processes, nor those
+// Executions of one user cannot see each other's files or affect each other's processes, nor those
 // of the pool.
-func otherExecutions(t *testing.T, o other) {
+func otherExecutions(t *testing.T, o otherUserPool) {
 	file := filepath.Join(o.dir, "waits")
 	victim := o.hostile(t, "waits", file)
 	victims := waitPids(t, file)

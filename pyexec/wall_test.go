@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// buggyHost panics at what an execution asks for.
+// buggyHost panics on an execution's request.
 type buggyHost struct{ *testHost }
 
 func (buggyHost) Submit(SubmitRequest, func(SubmitReply, error)) { panic("planted") }
 
-// A message that the node cannot handle costs one execution, and the next one runs.
+// A message that the node cannot handle fails one execution, and the next one runs.
 func TestPanicAtAMessage(t *testing.T) {
 	t.Parallel()
-	var said bytes.Buffer
-	e := newEngine(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &said}) })
+	var logged bytes.Buffer
+	e := newEngine(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &logged}) })
 	h := &testHost{e: e, id: "R9:1:1", got: make(chan struct{}), ended: make(chan struct{})}
 	if err := e.pool.Run(Job{ExecutionID: h.id, Module: "basic", Target: "fan", Arguments: values(t, 1)}, buggyHost{h}); err != nil {
 		t.Fatal(err)
@@ -31,12 +31,13 @@ func TestPanicAtAMessage(t *testing.T) {
 	if again := e.run("fan", 1); again.res == nil || again.res.Error != nil {
 		t.Errorf("the next one ended with %+v", again.res)
 	}
-	if text := said.String(); !strings.Contains(text, "buggyHost.Submit") {
+	if text := logged.String(); !strings.Contains(text, "buggyHost.Submit") {
 		t.Errorf("the log has no stack: %s", text)
 	}
 }
 
-// Whatever a process writes into its pipe, the node goes on: user code can write there, too.
+// The node survives anything that a process writes to its pipe, since user code can write there
+// too.
 func FuzzMessages(f *testing.F) {
 	for _, line := range []string{
 		`{"method":"log","params":{"level":2,"template":"a {b}","values":{"b":{"type":"inline","value":1}}}}`,
@@ -79,7 +80,7 @@ func FuzzMessages(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, line []byte) {
-		log := hclog.New(&hclog.LoggerOptions{Output: panicking{t}, Level: hclog.Error})
+		log := hclog.New(&hclog.LoggerOptions{Output: failOnPanic{t}, Level: hclog.Error})
 		py := &python{}
 		p := &Pool{log: log, warned: map[string]bool{}, codebase: codebase{py: py}}
 		e := &executor{pool: p, valuesDir: dir, proc: proc, server: &forkServer{py: py}, replies: replies, proto: tap, err: tap, out: tap, ready: true, tryReuse: func(*execution, leftovers) bool { return true }}
@@ -90,10 +91,10 @@ func FuzzMessages(f *testing.F) {
 	})
 }
 
-// panicking fails a test when the log speaks of a panic.
-type panicking struct{ t *testing.T }
+// failOnPanic fails a test if the log mentions a panic.
+type failOnPanic struct{ t *testing.T }
 
-func (p panicking) Write(b []byte) (int, error) {
+func (p failOnPanic) Write(b []byte) (int, error) {
 	if bytes.Contains(b, []byte("panic")) {
 		p.t.Errorf("%s", b)
 	}

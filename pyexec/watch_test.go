@@ -12,7 +12,7 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// watchers are the ways in which changes are learned of: told by the kernel, or looked for.
+// watchers lists the ways to detect changes: kernel notifications, or polling.
 var watchers = map[string]func() (*fsnotify.Watcher, error){
 	"told":       fsnotify.NewWatcher,
 	"no watcher": func() (*fsnotify.Watcher, error) { return nil, errors.New("too many open files") },
@@ -29,7 +29,7 @@ func constant(n string) string {
 	return "from coflux import task\n\n@task()\ndef answer():\n    return " + n + "\n"
 }
 
-// Every way in which editors and version control put a new text into the place of an old one.
+// The test covers every way in which editors and version control replace the content of a file.
 func TestWaysToSave(t *testing.T) {
 	t.Parallel()
 	for name, watcher := range watchers {
@@ -64,7 +64,7 @@ func TestWaysToSave(t *testing.T) {
 				save(constant(n))
 				r.serves("m", "answer", n)
 			}
-			// A package gets another inside it, and loses it.
+			// A subpackage is added and then removed.
 			write(t, filepath.Join(r.dir, "p/sub/deep/__init__.py"), "")
 			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constant("6"))
 			write(t, filepath.Join(r.dir, "p/sub/__init__.py"), "")
@@ -73,7 +73,7 @@ func TestWaysToSave(t *testing.T) {
 			r.serves("p.sub.deep.late", "answer", "7")
 			do(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
 			r.until("nothing in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
-			// All of it is replaced at once.
+			// The whole directory is replaced at once.
 			do(os.Rename(r.dir, r.dir+".old"), os.Mkdir(r.dir, 0o755))
 			r.until("nothing", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
 			write(t, file, constant("8"))
@@ -83,7 +83,7 @@ func TestWaysToSave(t *testing.T) {
 	}
 }
 
-// serves waits until a target is offered that answers so.
+// serves waits until a target is offered that returns want.
 func (r *reloading) serves(module, target, want string) {
 	r.t.Helper()
 	got := ""
@@ -98,7 +98,7 @@ func (r *reloading) serves(module, target, want string) {
 	})
 }
 
-// What changes nothing of the code leads to no discovery.
+// Events that do not change the code cause no discovery.
 func TestWhatDoesNotMatter(t *testing.T) {
 	t.Parallel()
 	s := &sources{watched: map[string]bool{"/src/p": true}}
@@ -135,8 +135,8 @@ func TestWhatDoesNotMatter(t *testing.T) {
 	}
 }
 
-// A deployment switches a link to another release. New executions use that one. An execution that
-// has begun stays on its own, also with what its functions import when they run.
+// A deployment switches a symlink to another release, which new executions use. A running execution
+// stays on its release, including what its functions import at run time.
 func TestReleases(t *testing.T) { eachWay(t, releases) }
 
 func releases(t *testing.T, way func(*Config)) {
@@ -195,6 +195,6 @@ def versions(file):
 	write(t, filepath.Join(dir, "41", "late.py"), "N = 0\n")
 	write(t, filepath.Join(dir, "go"), "")
 	if h := waiting.wait(t); string(h.value) != `[41,41,41,41,"41"]` {
-		t.Errorf("an execution of release 41: %s", h.ends())
+		t.Errorf("an execution of release 41: %s", h.summary())
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A directory is used again only when nothing was done to it, so an execution never sees what
-// another one has done.
+// A directory is reused only if it was not modified, so an execution never sees the changes of
+// another.
 func TestWorkingDirectories(t *testing.T) { eachWay(t, workingDirectories) }
 
 func workingDirectories(t *testing.T, way func(*Config)) {
@@ -21,7 +21,7 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 		var got []any
 		h := e.run("where")
 		if err := json.Unmarshal(h.value, &got); err != nil {
-			t.Fatal(h.ends())
+			t.Fatal(h.summary())
 		}
 		if left := got[1].([]any); len(left) > 0 {
 			t.Errorf("found %v", left)
@@ -40,7 +40,7 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 		"file", "hidden", "nested", "link", "mode", "locked", "attribute", "gone", "another", "elsewhere", "come and gone",
 	}
 	if e.pool.cfg.Executor == "spawn" && os.Getenv("COFLUX_SLOW") == "" {
-		hows = []string{"nested", "come and gone"} // each takes five processes; how they begin is nothing to directories
+		hows = []string{"nested", "come and gone"} // each takes five processes; the executor mode does not affect directories
 	}
 	for _, how := range hows {
 		h := e.run("mess", how)
@@ -49,7 +49,7 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 			if how == "attribute" {
 				continue // the file system has none
 			}
-			t.Fatal(h.ends())
+			t.Fatal(h.summary())
 		}
 		for range 4 {
 			if path := where(); path == messed {
@@ -65,8 +65,8 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 	}
 }
 
-// What a node that was killed has left is removed at the start, spare directories at the end
-// (newEngine looks).
+// Directories left by a killed node are removed at startup, and spare directories at shutdown
+// (newEngine checks that).
 func TestWorkingDirectoriesOfACrash(t *testing.T) {
 	t.Parallel()
 	var left string
@@ -81,7 +81,7 @@ func TestWorkingDirectoriesOfACrash(t *testing.T) {
 	}
 }
 
-// Something that still works in a directory when it is wanted keeps it from being used.
+// A directory is not reused if something is still working in it when it is needed.
 func TestWorkingDirectoryIsLookedAtAgain(t *testing.T) {
 	t.Parallel()
 	w := workDirs{root: t.TempDir()}
@@ -115,8 +115,8 @@ func TestWorkingDirectoryIsLookedAtAgain(t *testing.T) {
 	}
 }
 
-// removed waits until a file is gone: what an execution leaves is removed after its end, and its
-// end does not wait for that.
+// removed waits until a file is gone. The files of an execution are removed asynchronously after it
+// ends.
 func removed(path string) bool {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if _, err := os.Lstat(path); err != nil {
@@ -126,8 +126,8 @@ func removed(path string) bool {
 	return false
 }
 
-// Temporary files are gone with their execution. Where they lie is short enough for sockets,
-// however long the data directory is.
+// Temporary files are removed with their execution. Their path is short enough for sockets, however
+// long the path of the data directory is.
 func TestTemporaryFiles(t *testing.T) { eachWay(t, temporaryFiles) }
 
 func temporaryFiles(t *testing.T, way func(*Config)) {
@@ -143,7 +143,7 @@ func temporaryFiles(t *testing.T, way func(*Config)) {
 		var made []string
 		h := e.run("temporary", how)
 		if err := json.Unmarshal(h.value, &made); err != nil || len(made) == 0 {
-			t.Fatalf("%s: %s", how, h.ends())
+			t.Fatalf("%s: %s", how, h.summary())
 		}
 		for _, path := range made {
 			if !strings.HasPrefix(path, e.pool.temp.Path+"/") || !removed(path) {

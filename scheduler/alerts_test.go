@@ -10,14 +10,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// alerting is a rig with one agent and an alert named a.
+// alerting returns a rig with one agent and an alert named a.
 func alerting(t *testing.T, rule PutAlert) (*rig, string) {
 	r := newRig(t)
 	w := r.workspace()
 	r.session("S1", 50)
 	rule.RequestID, rule.Name, rule.To = ulidAt(r.now), "a", []byte("x")
 	r.ok(&rule)
-	r.ok(&rule) // a repeat
+	r.ok(&rule) // idempotent
 	return r, w
 }
 
@@ -26,8 +26,9 @@ func failure(execution, message string) *ReportResult {
 		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: message}}}
 }
 
-// told looks for alerts and gives what the notices say, one text for each; they are settled then.
-func (r *rig) told(after int64, full ...string) (out []string) {
+// notifications evaluates the alerts, settles the resulting notifications, and returns one string
+// for each.
+func (r *rig) notifications(after int64, full ...string) (out []string) {
 	r.Helper()
 	r.now += after
 	r.ok(&EvaluateAlerts{FullDisks: full})
@@ -49,7 +50,7 @@ func (r *rig) told(after int64, full ...string) (out []string) {
 	return out
 }
 
-func (r *rig) wantTold(got []string, want ...string) {
+func (r *rig) wantNotifications(got []string, want ...string) {
 	r.Helper()
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		r.Errorf("told %q, want %q", got, want)
@@ -62,17 +63,17 @@ func TestFailuresAreToldTogetherAndOnce(t *testing.T) {
 	for range 30 {
 		r.ok(failure(r.ok(submitRun(w, r.now)).ExecutionID, "no\nstore"))
 	}
-	r.wantTold(r.told(1000))
-	got := r.told(alertBatchWindow)
+	r.wantNotifications(r.notifications(1000))
+	got := r.notifications(alertBatchWindow)
 	if len(got) != 1 || !strings.HasPrefix(got[0], "30 failed m/flow ValueError: no failed m/flow") || strings.Count(got[0], "failed") != maxEvents {
 		t.Errorf("told %q", got)
 	}
-	r.wantTold(r.told(alertBatchWindow))
+	r.wantNotifications(r.notifications(alertBatchWindow))
 	for range 2 {
 		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 	}
-	r.wantTold(r.told(alertBatchWindow), "1 recovered m/flow")
-	r.wantTold(r.told(alertBatchWindow))
+	r.wantNotifications(r.notifications(alertBatchWindow), "1 recovered m/flow")
+	r.wantNotifications(r.notifications(alertBatchWindow))
 }
 
 // write puts a row into the store that no request would write.
@@ -107,23 +108,23 @@ func TestSchedulesRecoverOneByOne(t *testing.T) {
 	fails := func(schedule string) { t.Helper(); r.ok(failure(start(schedule), "no")) }
 	succeeds := func(schedule string) { t.Helper(); r.ok(valueOf("S1", start(schedule), "1")) }
 	fails("backup")
-	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow backup ValueError: no")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow backup ValueError: no")
 	succeeds("hello")
 	succeeds("")
-	r.wantTold(r.told(alertBatchWindow + 1))
+	r.wantNotifications(r.notifications(alertBatchWindow + 1))
 	fails("")
 	succeeds("hello")
-	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow ValueError: no")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow ValueError: no")
 	succeeds("backup")
-	r.wantTold(r.told(alertBatchWindow+1), "1 recovered m/flow backup")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow backup")
 	succeeds("")
-	r.wantTold(r.told(alertBatchWindow+1), "1 recovered m/flow")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow")
 	late := start("hello")
-	r.wantTold(r.told(60_000), "1 not-finished m/flow hello")
+	r.wantNotifications(r.notifications(60_000), "1 not-finished m/flow hello")
 	r.ok(failure(late, "no"))
-	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow hello ValueError: no")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow hello ValueError: no")
 	r.ok(&DeleteSchedule{Workspace: w, Name: "hello"})
-	r.told(0)
+	r.notifications(0)
 	if told := r.store.View().Alert("", "a").Told; len(told) > 0 {
 		t.Errorf("the rule still remembers %q", told)
 	}
@@ -132,7 +133,7 @@ func TestSchedulesRecoverOneByOne(t *testing.T) {
 // A backfill has recovered when none of its values fails any more.
 func TestABackfillRecoversAsAWhole(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, each(nil))
+	r, w := newScheduleRig(t, backfillPlan(nil))
 	r.ok(&PutAlert{Name: "a", On: []string{AlertFailed, AlertRecovered}, To: []byte("x")})
 	finish := func(fails string) {
 		t.Helper()
@@ -148,14 +149,14 @@ func TestABackfillRecoversAsAWhole(t *testing.T) {
 		}
 	}
 	finish("1")
-	r.wantTold(r.told(alertBatchWindow), "1 failed m/flow s ValueError: no")
+	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow s ValueError: no")
 	r.ok(&RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"})
 	r.drain()
 	finish("")
-	r.wantTold(r.told(alertBatchWindow), "1 recovered m/flow s")
+	r.wantNotifications(r.notifications(alertBatchWindow), "1 recovered m/flow s")
 }
 
-// Earlier builds noted which workflow fails, and not which of its schedules.
+// Earlier builds recorded which workflow was failing, but not which of its schedules.
 func TestFailuresThatAnEarlierBuildHasNoted(t *testing.T) {
 	t.Parallel()
 	for _, schedules := range [][]string{{}, {"backup"}, {"backup", "hello"}} {
@@ -168,9 +169,9 @@ func TestFailuresThatAnEarlierBuildHasNoted(t *testing.T) {
 		r.write(&noted)
 		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 		if len(schedules) <= 1 {
-			r.wantTold(r.told(alertBatchWindow+1), "1 recovered m/flow")
+			r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow")
 		} else {
-			r.wantTold(r.told(alertBatchWindow + 1)) // it is unknown which of them it was
+			r.wantNotifications(r.notifications(alertBatchWindow + 1)) // it is unknown which schedule failed
 		}
 	}
 }
@@ -188,10 +189,10 @@ func TestWhatIsNoFailure(t *testing.T) {
 	page := submitRun(w, r.now)
 	page.ForAlert = true
 	r.ok(failure(r.ok(page).ExecutionID, "nobody there"))
-	r.wantTold(r.told(alertBatchWindow + 1))
+	r.wantNotifications(r.notifications(alertBatchWindow + 1))
 	r.drain()
 	r.ok(failure(first.RunID+":1:2", "twice"))
-	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow ValueError: twice")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow ValueError: twice")
 }
 
 func TestConditionsAreToldOnce(t *testing.T) {
@@ -201,21 +202,22 @@ func TestConditionsAreToldOnce(t *testing.T) {
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	r.now += AwayAfter
 	r.ok(&SeeMember{ID: "N1", Away: true})
-	r.wantTold(r.told(59_000))
-	r.wantTold(r.told(1000, "host2"), "3 disk host2 node host1 no node hears from it: start it again, or check its network not-finished m/flow")
-	r.wantTold(r.told(60_000, "host2"))
+	r.wantNotifications(r.notifications(59_000))
+	r.wantNotifications(r.notifications(1000, "host2"), "3 disk host2 node host1 no node hears from it: start it again, or check its network not-finished m/flow")
+	r.wantNotifications(r.notifications(60_000, "host2"))
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
 	r.ok(valueOf("S1", root, "1"))
-	r.wantTold(r.told(1000), "1 back host1")
-	r.wantTold(r.told(60_000))
+	r.wantNotifications(r.notifications(1000), "1 back host1")
+	r.wantNotifications(r.notifications(60_000))
 	r.ok(&SeeMember{ID: "N1", Away: true})
-	r.wantTold(r.told(60_000, "host2"), "2 disk host2 node host1 no node hears from it: start it again, or check its network")
+	r.wantNotifications(r.notifications(60_000, "host2"), "2 disk host2 node host1 no node hears from it: start it again, or check its network")
 	r.ok(&SeeMember{ID: "N2", Name: "older", Schema: 1}) // it would write the message without words
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
-	r.wantTold(r.told(60_000, "host2"))
+	r.wantNotifications(r.notifications(60_000, "host2"))
 }
 
-// The leader notes that a node is away after a minute of silence. That minute counts.
+// The leader marks a node as away after a minute of silence. That minute counts toward the alert's
+// delay.
 func TestSilentNodesAreToldAfterAMinute(t *testing.T) {
 	t.Parallel()
 	for after, wait := range map[int64]int64{0: 0, 30_000: 0, 3 * AwayAfter: 2 * AwayAfter} {
@@ -223,10 +225,10 @@ func TestSilentNodesAreToldAfterAMinute(t *testing.T) {
 		r.ok(&SeeMember{ID: "N1", Name: "host1"})
 		r.ok(&SeeMember{ID: "N1", Away: true})
 		if wait > 0 {
-			r.wantTold(r.told(wait - 1))
+			r.wantNotifications(r.notifications(wait - 1))
 			wait = 1
 		}
-		r.wantTold(r.told(wait), "1 node host1 no node hears from it: start it again, or check its network")
+		r.wantNotifications(r.notifications(wait), "1 node host1 no node hears from it: start it again, or check its network")
 	}
 }
 
@@ -243,15 +245,15 @@ func TestSignsOfLife(t *testing.T) {
 		if len(open) != tt.want {
 			t.Errorf("look %d: %d notices, want %d", i, len(open), tt.want)
 		}
-		if i > 0 && len(open) > 0 { // the first was on its way for ten minutes
+		if i > 0 && len(open) > 0 { // the first was in flight for ten minutes
 			r.ok(&SettleNotification{ID: open[0].ID})
 		}
 	}
 	r.refused(CodeBadRequest, &PutAlert{Name: "both", On: []string{AlertAlive, AlertFailed}, To: []byte("x")})
 }
 
-// TestTheOriginOfAFailure: a workflow fails with the error of a task that it has called, after
-// another task has failed in vain.
+// A workflow fails with the error of a task that it called, after another task has failed without
+// consequence.
 func TestTheOriginOfAFailure(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
@@ -281,7 +283,7 @@ func TestFaultsAreToldOnceTheyLast(t *testing.T) {
 	}
 	clock := NodeFault{Kind: "clock", Node: "N1", Name: "host1", Text: "the clock of host1 is wrong", Since: r.now}
 	seen := clock
-	seen.Since += 1000 // another node has seen it later
+	seen.Since += 1000 // another node observed it later
 	if told := look(minFaultDuration-1, clock, seen); told != "" {
 		t.Errorf("too early: %s", told)
 	}
@@ -293,12 +295,12 @@ func TestFaultsAreToldOnceTheyLast(t *testing.T) {
 	}
 }
 
-// More and more runs are late. That makes a message every ten seconds, and fewer while they are not
-// taken.
+// A growing number of runs is late. That produces one notification every ten seconds, and fewer
+// while they are not being delivered.
 func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished}, After: 1000})
-	late := func(seconds int64) (notices int) {
+	late := func(seconds int64) (sent int) {
 		t.Helper()
 		for range seconds / 3 {
 			r.ok(submitRun(w, r.now))
@@ -306,9 +308,9 @@ func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 			r.ok(&EvaluateAlerts{})
 		}
 		for range r.store.View().Notifications() {
-			notices++
+			sent++
 		}
-		return notices
+		return sent
 	}
 	if n := late(60); n < 4 || n > 6 {
 		t.Errorf("%d notices in a minute", n)
@@ -321,36 +323,36 @@ func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 	}
 }
 
-// What cannot be remembered of one kind must not silence the others.
+// Too many conditions of one kind to record must not suppress the other kinds.
 func TestManyLateRunsHideNoOtherTrouble(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished, AlertDisk}, After: 1000})
 	for range maxReportedConditions + 10 {
 		r.ok(submitRun(w, r.now))
 	}
-	got := r.told(60_000)
+	got := r.notifications(60_000)
 	if len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprint(maxReportedConditions, " not-finished m/flow")) {
 		t.Errorf("told %.100q", got)
 	}
-	r.wantTold(r.told(60_000, "host2"), "1 disk host2")
+	r.wantNotifications(r.notifications(60_000, "host2"), "1 disk host2")
 }
 
 func TestMissedSchedulesAreTold(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.ok(&PutAlert{Name: "a", On: []string{AlertMissed}, To: []byte("x")})
 	r.at("12:35:00")
 	r.want(w, "12:10-12:30 missed, 12:30 missed")
-	r.wantTold(r.told(1000))
-	r.wantTold(r.told(alertBatchWindow), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
-	r.wantTold(r.told(alertBatchWindow))
+	r.wantNotifications(r.notifications(1000))
+	r.wantNotifications(r.notifications(alertBatchWindow), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
+	r.wantNotifications(r.notifications(alertBatchWindow))
 	stuck := *r.store.View().Schedule(w, "s")
 	stuck.Paused, stuck.Reason = true, "no run can be started: x"
 	r.write(&stuck)
-	r.wantTold(r.told(1000), "1 missed m/flow s schedule s is paused: no run can be started: x")
-	r.wantTold(r.told(alertBatchWindow))
+	r.wantNotifications(r.notifications(1000), "1 missed m/flow s schedule s is paused: no run can be started: x")
+	r.wantNotifications(r.notifications(alertBatchWindow))
 	r.ok(&DeleteSchedule{Workspace: w, Name: "s"})
-	r.wantTold(r.told(alertBatchWindow))
+	r.wantNotifications(r.notifications(alertBatchWindow))
 	if told := r.store.View().Alert("", "a").Told; len(told) > 0 {
 		t.Errorf("the rule still remembers %q", told)
 	}
@@ -365,10 +367,10 @@ func TestTheCodeSaysWhatAlertsWatch(t *testing.T) {
 	}
 	register("1", &state.Watched{LateAfter: 1000, Deadline: 60_000, OnFailure: "m/page"})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
-	r.wantTold(r.told(59_999))
-	r.wantTold(r.told(1), "1 not-finished m/flow")
+	r.wantNotifications(r.notifications(59_999))
+	r.wantNotifications(r.notifications(1), "1 not-finished m/flow")
 	r.ok(failure(root, "no"))
-	r.wantTold(r.told(alertBatchWindow+1), "1 failed m/flow ValueError: no")
+	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow ValueError: no")
 	if a := r.store.View().Alert(w, "m/flow"); a == nil || a.Calls != "m/page" {
 		t.Errorf("the rule is %+v", a)
 	}
@@ -379,14 +381,14 @@ func TestTheCodeSaysWhatAlertsWatch(t *testing.T) {
 	}
 }
 
-// Runs may be archived within a second, before the leader looks for alerts.
+// Runs may be archived within a second, before the leader evaluates alerts.
 func TestArchivingTellsOfFailures(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
 	r.ok(failure(r.ok(submitRun(w, r.now)).ExecutionID, "no"))
 	r.now += 1000
 	r.ok(&PackRuns{File: PackFile{ID: "P1"}, Workspace: w, Before: r.now})
-	r.wantTold(r.told(0), "1 failed m/flow ValueError: no")
+	r.wantNotifications(r.notifications(0), "1 failed m/flow ValueError: no")
 }
 
 func TestAnIdleMeshWritesNothing(t *testing.T) {
@@ -419,7 +421,7 @@ func TestAlertRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) { r.refused(CodeBadRequest, rule(change)) })
 	}
 	r.refused(CodeNotFound, rule(func(p *PutAlert) { p.Workspace = "W?" }))
-	r.ok(rule(func(p *PutAlert) { p.Workspace = w })) // each workspace has names of its own
+	r.ok(rule(func(p *PutAlert) { p.Workspace = w })) // names are scoped to a workspace
 	r.ok(&TestAlert{Name: "a"})
 	r.ok(&DeleteAlert{Name: "a"})
 	for range r.store.View().Notifications() {

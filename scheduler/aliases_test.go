@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// keyed is a value with an ordinary key and a canonical one, which is "" from an older agent.
+// keyed returns a value with an ordinary key and a canonical key, which is "" from an older agent.
 func keyed(ordinary, canonical string) state.Value {
 	return state.Value{Data: []byte("1"), Key: ordinary, Canonical: canonical}
 }
@@ -17,8 +17,8 @@ func localPath(ordinary string) state.Value {
 	return v
 }
 
-// callEach makes a call with each value and counts equal ones as an agent does. It returns the
-// numbers of the steps that answer.
+// callEach makes a call with each value and counts equal calls as an agent does. It returns the
+// numbers of the resulting steps.
 func (r *rig) callEach(parent string, change func(*SubmitStep), values ...state.Value) (steps string) {
 	r.Helper()
 	counts := map[string]int{}

@@ -8,10 +8,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// listKey is the key of the list of an asset; each n is another one.
+// listKey returns the key of an asset's list, which differs for each n.
 func listKey(n string) string { return strings.Repeat(n, 64/len(n)) }
 
-// persist makes an asset of two files for an execution.
+// persist creates an asset of two files for an execution.
 func (r *rig) persist(session, execution, list string) state.Reference {
 	r.Helper()
 	return *r.ok(&PersistAsset{Session: session, Execution: execution, Name: "n", Count: 2, Size: 30, BlobKey: list}).Asset
@@ -33,8 +33,8 @@ func TestWhatIsKnownOfAnAssetIsFilledIn(t *testing.T) {
 		t.Errorf("the same list is %s, another one %s", again.ID, other.ID)
 	}
 
-	// An argument that names the asset, a step with a key: the value that was sent is left alone,
-	// and has the same key.
+	// An argument of a keyed step references the asset. The submitted value is not modified, and
+	// its key stays the same.
 	argument := state.Value{Data: []byte("1"), References: []state.Reference{{Kind: state.KindAsset, ID: want.ID}}}
 	call := &SubmitStep{Session: "S", Parent: root, Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Arguments: []state.Value{argument},
 		Options: state.Options{Cache: &state.Cache{All: true}}}
@@ -72,7 +72,7 @@ func TestWhatIsKnownOfAnAssetIsFilledIn(t *testing.T) {
 	r.refused(CodeFenced, &PersistAsset{Session: "other", Execution: root, Count: 2, BlobKey: listKey("ef")})
 }
 
-// What the leader saw unused and what was used meanwhile are told apart.
+// Assets that the leader found unused are distinguished from those that were used since.
 func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -81,7 +81,7 @@ func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	r.step()
 	a, b, c := r.persist("S", root, listKey("ab")), r.persist("S", root, listKey("cd")), r.persist("S", root, listKey("ef"))
-	read := int64(start + assetTouch + 1) // when the leader looked: nothing refers to them, let us say
+	read := int64(start + assetTouch + 1) // when the leader read the state; assume nothing referenced them
 	r.now = read + 1
 	other := r.ok(submitRun(w, r.now)).ExecutionID
 	r.step()
@@ -91,7 +91,7 @@ func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	if v := r.store.View(); v.Asset(a.ID) != nil || v.Asset(b.ID) == nil || v.Asset(c.ID) == nil {
 		t.Errorf("%v %v %v", v.Asset(a.ID), v.Asset(b.ID), v.Asset(c.ID))
 	}
-	for _, ref := range []state.Reference{b, c} { // rows of the execution name the lists
+	for _, ref := range []state.Reference{b, c} { // rows of the execution reference the lists
 		keys := map[string]bool{}
 		for row := range r.store.View().RunRows(state.RunOf(other)) {
 			if _, asset := row.(*state.Asset); !asset {
@@ -114,7 +114,7 @@ func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	}
 }
 
-// The first format did not note for which projects an asset exists.
+// The first format did not record in which projects an asset exists.
 func TestAnAssetOfTheFirstFormatExists(t *testing.T) {
 	t.Parallel()
 	if old := (&state.Asset{ID: "A"}); !old.In("p") {

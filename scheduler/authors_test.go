@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Whatever a person does about a run or a schedule says who it was.
+// Every user action on a run or a schedule records its author.
 func TestEveryFactHasAnAuthor(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

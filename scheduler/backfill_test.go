@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// each is a backfill of the values 0 to 4, of which two may run at once.
-func each(change func(*state.Plan)) state.Plan {
+// backfillPlan returns a backfill of the values 0 to 4, of which two may run at once.
+func backfillPlan(change func(*state.Plan)) state.Plan {
 	p := state.Plan{Arguments: []state.Value{{Data: []byte("0")}}, Each: &state.Each{Name: "n", Values: []string{"0", "1", "2", "3", "4"}, AtMost: 2}}
 	if change != nil {
 		change(&p)
@@ -28,7 +28,7 @@ func (r *rig) runsOf(workspace string) string {
 
 func TestEachValueGetsOneRun(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, each(nil))
+	r, w := newScheduleRig(t, backfillPlan(nil))
 	rng := rand.New(rand.NewPCG(1, 1))
 	row := func() *state.Schedule { return r.store.View().Schedule(w, "s") }
 	finish := func(fails string) {
@@ -58,7 +58,7 @@ func TestEachValueGetsOneRun(t *testing.T) {
 	}
 	again := &RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"}
 	r.ok(again)
-	r.ok(again) // a repeat
+	r.ok(again) // idempotent
 	finish("")
 	if got := r.runsOf(w); got != "[1 1 1 2 1]" || len(row().Failed) != 0 {
 		t.Errorf("runs by value after the repetition: %s, failed %v", got, row().Failed)
@@ -68,7 +68,7 @@ func TestEachValueGetsOneRun(t *testing.T) {
 
 func TestAPausedBackfillNotesHowRunsEnd(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, each(nil))
+	r, w := newScheduleRig(t, backfillPlan(nil))
 	r.ok(&PauseSchedule{Workspace: w, Name: "s"})
 	for _, run := range r.store.View().Schedule(w, "s").Runs {
 		r.ok(failure(run+":1:1", "no"))
@@ -97,13 +97,13 @@ func TestBackfillRefusals(t *testing.T) {
 		"too many tries": func(p *state.Plan) { p.Each.Values = make([]string, 1001) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: each(change)})
+			r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: backfillPlan(change)})
 		})
 	}
 }
 
-// The same backfill may be asked for again, which shows how far it is. Another one needs another
-// name.
+// The same backfill may be requested again, which shows its progress. A different backfill needs a
+// different name.
 func TestTheNameOfABackfillIsTaken(t *testing.T) {
 	t.Parallel()
 	for want, changes := range map[string][]func(*state.Plan){
@@ -116,9 +116,9 @@ func TestTheNameOfABackfillIsTaken(t *testing.T) {
 		},
 	} {
 		for i, change := range changes {
-			r, w := scheduling(t, each(nil))
+			r, w := newScheduleRig(t, backfillPlan(nil))
 			plan := r.store.View().Schedule(w, "s").Plan
-			again := each(nil)
+			again := backfillPlan(nil)
 			if again.Module, again.Target = plan.Module, plan.Target; change != nil {
 				change(&again)
 			}

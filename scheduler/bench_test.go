@@ -76,7 +76,7 @@ func BenchmarkBehindAFullLimit(b *testing.B) {
 				r.step(calls...)
 			}
 			for r.step(); r.last.More; r.step() {
-				continue // they are moved behind the limit
+				continue // until they are queued behind the limit
 			}
 			w := r.execution(root).Workspace
 			for b.Loop() {
@@ -87,8 +87,8 @@ func BenchmarkBehindAFullLimit(b *testing.B) {
 	}
 }
 
-// BenchmarkAlertsWithABacklog measures a look of an alert for late runs while 10,000 runs of a
-// workflow without a deadline are open.
+// BenchmarkAlertsWithABacklog measures the evaluation of an alert for late runs while 10,000 runs
+// of a workflow without a deadline are open.
 func BenchmarkAlertsWithABacklog(b *testing.B) {
 	r, w := alerting(&testing.T{}, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
 	for range 50 {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// cached makes a call that earlier ones may stand in for.
+// cached makes a call that may be served from the cache.
 func (r *rig) cached(parent string, number int64, c state.Cache, arguments ...string) string {
 	r.Helper()
 	q := call("S1", parent, number)
@@ -43,7 +43,7 @@ func TestAValueStandsInUntilItIsTooOld(t *testing.T) {
 	if diff := cmp.Diff([]string{"none", "cached " + third}, r.links(third, ever)); diff != "" {
 		t.Error(diff)
 	}
-	never := r.cached(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // only what is not finished
+	never := r.cached(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // matches only unfinished calls
 	if diff := cmp.Diff([]string{"cached " + other}, r.links(never)); diff != "" {
 		t.Error(diff)
 	}
@@ -78,8 +78,8 @@ func TestWhoeverIsLinkedSharesTheOutcome(t *testing.T) {
 	}
 }
 
-// From the entry of the cancellation on nothing below it stands in, whether the sweep has come
-// there or not.
+// From the entry that records a cancellation, no descendant serves as a cache hit, whether or not
+// the sweep has reached it.
 func TestWhatIsBeingCancelledDoesNotStandIn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -145,7 +145,7 @@ func TestNobodyWaitsForItself(t *testing.T) {
 	if r.result(own) != "none" {
 		t.Error("a call is linked to its caller")
 	}
-	r.ok(r.cancel(own)) // it could stand in for what follows
+	r.ok(r.cancel(own)) // it could be a cache hit for the calls below
 	child := r.cached(b, 1, state.Cache{Namespace: "c"})
 	toA := r.cached(child, 1, state.Cache{Namespace: "a"}) // b waits for a, through its child
 	back := r.cached(a, 2, state.Cache{Namespace: "b"})
@@ -170,7 +170,7 @@ func TestDelaysRerunsAndDeferralsBesideTheCache(t *testing.T) {
 		t.Error(diff)
 	}
 	r.now += 100
-	r.drain() // its time has come
+	r.drain() // it is now due
 	if diff := cmp.Diff([]string{"cached " + first}, r.links(last)); diff != "" || r.outcome(late) != "value" {
 		t.Error(diff, r.outcome(late))
 	}
@@ -182,7 +182,7 @@ func TestDelaysRerunsAndDeferralsBesideTheCache(t *testing.T) {
 	if newest := r.cached(root, 4, state.Cache{}); r.execution(newest).Result == nil || r.execution(newest).Result.Link != again {
 		t.Errorf("not the newest: %v", r.links(newest))
 	}
-	r.ok(r.cancel(last)) // what stands in is not the linked one's to cancel
+	r.ok(r.cancel(last)) // a linked execution cannot cancel its cache source
 	if r.result(again) != "none" {
 		t.Error("a linked execution cancelled what stands in for it")
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// banking is a rig with the calendar bank and a schedule s that follows it. It begins on Thursday,
-// 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
+// banking returns a rig with the calendar bank and a schedule s that follows it. It starts on
+// Thursday, 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
 func banking(t *testing.T, plan state.Plan) (*rig, string) {
-	r, w := scheduling(t, state.Plan{Cron: "@yearly"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "@yearly"})
 	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
 	plan.Calendar, plan.Overlap = "bank", state.OverlapAllow
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Cron", "Calendar", "FreeDay", "CatchUp", "Overlap"}})
@@ -41,7 +41,7 @@ func (r *rig) wantDays(workspace, name, want string) {
 	}
 }
 
-func free(date string) *SetCalendar {
+func dayOff(date string) *SetCalendar {
 	return &SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: date}}}
 }
 
@@ -50,14 +50,14 @@ func TestAChangedCalendarMovesTheNextDueTime(t *testing.T) {
 	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
 	r.at("2 06:00:00")
 	r.wantDays(w, "s", "2, next 5")
-	r.ok(free("01-05"))
+	r.ok(dayOff("01-05"))
 	r.wantDays(w, "s", "2, next 7")
 	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-06", Working: true}}})
 	r.wantDays(w, "s", "2, next 6")
 	r.ok(&SetCalendar{Name: "bank", Forget: []string{"01-05"}})
 	r.wantDays(w, "s", "2, next 5")
 	r.at("3 12:00:00")
-	r.ok(&SetCalendar{Name: "bank", NoWeekend: true}) // no time that has passed becomes due
+	r.ok(&SetCalendar{Name: "bank", NoWeekend: true}) // no past time becomes due
 	r.wantDays(w, "s", "2, next 4")
 }
 
@@ -78,13 +78,13 @@ func TestADueTimeThatMovesIntoThePastIsMissed(t *testing.T) {
 	r, w := banking(t, state.Plan{Cron: "last working day at 6:00"})
 	r.at("29 12:00:00")
 	r.wantDays(w, "s", "next 30")
-	r.ok(free("2026-01-30"))
+	r.ok(dayOff("2026-01-30"))
 	r.wantDays(w, "s", "29 missed, next 27")
 }
 
 func TestAMissingCalendarIsSaid(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "@yearly"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "@yearly"})
 	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
 	r.refused(CodeNotFound, &PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Calendar"}})
 	register := &RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Schedule: &plan}}}}}
@@ -124,7 +124,7 @@ func TestWhatCalendarsRefuse(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "@daily"})
 	for _, q := range []Request{
-		&SetCalendar{Name: "a b"}, &SetCalendar{Name: "bank", Country: new("Atlantis")}, &SetCalendar{Name: "bank", Weekend: []int{7}}, free("2026-02-30"), free("24.12."),
+		&SetCalendar{Name: "a b"}, &SetCalendar{Name: "bank", Country: new("Atlantis")}, &SetCalendar{Name: "bank", Weekend: []int{7}}, dayOff("2026-02-30"), dayOff("24.12."),
 		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "@weekly"}, Given: []string{"Cron"}}, // only on Sundays
 		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "25th working day"}, Given: []string{"Cron"}},
 		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{FreeDay: "after"}, Given: []string{"Calendar", "FreeDay"}},
@@ -159,13 +159,13 @@ func TestADueTimeThatHasHadItsRunDoesNotRunAgain(t *testing.T) {
 	r.at("23 06:00:00") // the 25th is a Sunday
 	r.at("23 12:00:00")
 	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-24", Working: true}}})
-	r.ok(free("2026-03-03"))
+	r.ok(dayOff("2026-03-03"))
 	r.wantDays(w, "s", "23, 24 "+skippedMoved+", next 25")
 	if due := time.UnixMilli(r.store.View().Schedule(w, "s").Due).UTC(); due.Month() != time.February {
 		t.Errorf("it is due on %s", due)
 	}
 
-	r, w = banking(t, state.Plan{Cron: "last working day at 6:00"}) // this one moves into the past, and the next one is another one
+	r, w = banking(t, state.Plan{Cron: "last working day at 6:00"}) // this due time moves into the past, and the next one is distinct
 	r.at("30 06:00:00")
 	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-30"}, {Date: "2026-02-27"}}})
 	r.wantDays(w, "s", "30, next 26")

@@ -21,7 +21,7 @@ func TestCancelEndsAnExecutionAndItsDescendants(t *testing.T) {
 	ab := r.ok(call("S1", a, 2)).ExecutionID
 	aaa := r.ok(call("S1", aa, 1)).ExecutionID
 	r.ok(valueOf("S1", ab, "1"))
-	r.ok(valueOf("S1", aa, "1")) // ended, but what it called still runs
+	r.ok(valueOf("S1", aa, "1")) // ended, but its child is still running
 	r.ok(r.cancel(a))
 	r.drain()
 	got := map[string]string{}
@@ -60,7 +60,7 @@ func TestCancelOfWhatHasEndedStillEndsItsDescendants(t *testing.T) {
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(valueOf("S1", root, "1"))
 	r.ok(r.cancel(root))
-	r.ok(r.cancel(root)) // again, harmless
+	r.ok(r.cancel(root)) // idempotent
 	r.drain()
 	if got := [2]string{r.result(root), r.result(child)}; got != [2]string{"value", "cancelled"} {
 		t.Errorf("results %v", got)
@@ -93,7 +93,7 @@ func TestCancelHandles(t *testing.T) {
 	r.refused(CodeFenced, &CancelHandles{Session: "S1", Execution: root, Handles: []string{b}})
 }
 
-// tree makes children of the root in one deep chain or many beside each other, without any session
+// tree creates descendants of the root, as one deep chain or as siblings, while no session is
 // ready.
 func (r *rig) tree(root string, n int, deep bool) (ids []string) {
 	parent := root
@@ -169,8 +169,8 @@ func TestCancelOf10000StepsIsSweptInBoundedEntries(t *testing.T) {
 	}
 }
 
-// From the entry of the cancellation on every decision treats the descendants as cancelled, swept
-// or not.
+// From the entry that records a cancellation, every decision treats the descendants as cancelled,
+// swept or not.
 func TestWhatASweepHasNotReachedIsCancelledAllTheSame(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

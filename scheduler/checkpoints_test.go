@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// saved writes checkpoints of an execution: "a=1 b=2 c" sets two and resets one.
+// saved returns a request that writes checkpoints of an execution: "a=1 b=2 c" sets two and resets
+// one.
 func saved(session, execution, writes string) *SaveCheckpoints {
 	r := &SaveCheckpoints{Session: session, Execution: execution}
 	for _, text := range strings.Fields(writes) {
@@ -22,8 +23,8 @@ func saved(session, execution, writes string) *SaveCheckpoints {
 	return r
 }
 
-// begins is with which checkpoints an execution begins, written as for saved.
-func (r *rig) begins(execution string) string {
+// initialCheckpoints returns the checkpoints that an execution starts with, in the format of saved.
+func (r *rig) initialCheckpoints(execution string) string {
 	r.Helper()
 	var out []string
 	for _, c := range Checkpoints(r.store.View(), r.execution(execution)) {
@@ -32,9 +33,9 @@ func (r *rig) begins(execution string) string {
 	return strings.Join(out, " ")
 }
 
-func (r *rig) wantBegins(execution, want string) {
+func (r *rig) wantInitialCheckpoints(execution, want string) {
 	r.Helper()
-	if got := r.begins(execution); got != want {
+	if got := r.initialCheckpoints(execution); got != want {
 		r.Errorf("%s begins with %q, want %q", execution, got, want)
 	}
 }
@@ -54,15 +55,15 @@ func TestTheNextAttemptFindsTheCheckpoints(t *testing.T) {
 			c := call("S1", root, 1)
 			c.Options.Retries = &state.Retries{Limit: &one}
 			task := r.ok(c).ExecutionID
-			r.wantBegins(task, "")
+			r.wantInitialCheckpoints(task, "")
 			r.ok(saved("S1", task, "page=1 total=5"))
 			r.ok(saved("S1", task, "page=2 seen=[] total"))
 			end(r, task)
 			next := strings.TrimSuffix(task, ":1") + ":2"
-			r.wantBegins(next, "page=2 seen=[]")
+			r.wantInitialCheckpoints(next, "page=2 seen=[]")
 			r.refused(CodeFenced, saved("S1", task, "page=3"))
-			r.wantBegins(next, "page=2 seen=[]")
-			r.wantBegins(root, "") // other steps have their own
+			r.wantInitialCheckpoints(next, "page=2 seen=[]")
+			r.wantInitialCheckpoints(root, "") // other steps have their own
 		})
 	}
 }
@@ -82,14 +83,14 @@ func TestCheckpointsAreWrittenTogetherOrNotAtAll(t *testing.T) {
 		many.Writes = append(many.Writes, CheckpointWrite{Name: fmt.Sprint(i), Value: &state.Value{Data: []byte("1")}})
 	}
 	r.refused(CodeTooLarge, many)
-	r.wantBegins(root, "")
+	r.wantInitialCheckpoints(root, "")
 	many.Writes = many.Writes[1:]
 	r.ok(many)
 	r.refused(CodeTooLarge, saved("S1", root, "one_more=1"))
 }
 
-// A derived workspace begins with the checkpoints of its base. Once it has written any itself, the
-// base is not looked at any more: a cursor of one does not go together with the total of the other.
+// A derived workspace starts with the checkpoints of its base. Once it has written any itself, the
+// base is ignored, because a cursor from one would not match the total from the other.
 func TestCheckpointsOfADerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -98,13 +99,13 @@ func TestCheckpointsOfADerivedWorkspace(t *testing.T) {
 	r.ok(valueOf("S1", root, "1"))
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.execution(root).Workspace}).WorkspaceID
 	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
-	r.wantBegins(again, "cursor=3 total=30")
+	r.wantInitialCheckpoints(again, "cursor=3 total=30")
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 1})
 	r.ready("S2", derived)
 	r.step()
 	r.ok(saved("S2", again, "cursor"))
-	r.wantBegins(again, "total=30")
-	r.wantBegins(root, "cursor=3 total=30")
+	r.wantInitialCheckpoints(again, "total=30")
+	r.wantInitialCheckpoints(root, "cursor=3 total=30")
 	r.ok(saved("S2", again, "total"))
-	r.wantBegins(again, "")
+	r.wantInitialCheckpoints(again, "")
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// postponed makes a call that later ones with the same arguments take the place of, due after so
-// many milliseconds.
+// postponed makes a call that is due after delay milliseconds, and that later calls with the same
+// arguments replace.
 func (r *rig) postponed(parent string, number, delay int64, p Params, arguments ...string) string {
 	r.Helper()
 	c := call("S1", parent, number)
@@ -19,7 +19,7 @@ func (r *rig) postponed(parent string, number, delay int64, p Params, arguments 
 	return r.ok(c).ExecutionID
 }
 
-// links are the results of executions, with what they lead to.
+// links returns the results of executions, with the executions that they link to.
 func (r *rig) links(ids ...string) (out []string) {
 	for _, id := range ids {
 		text := r.result(id)
@@ -63,7 +63,7 @@ func TestSelectedArgumentsDecideWhatIsTheSame(t *testing.T) {
 	a := r.postponed(root, 1, 100, Params{Indexes: []int{1}}, "1", "2")
 	b := r.postponed(root, 2, 100, Params{Indexes: []int{1}}, "9", "2")
 	c := r.postponed(root, 3, 100, Params{Indexes: []int{1}}, "9", "3")
-	d := r.postponed(root, 4, 100, Params{Indexes: []int{5}}, "9", "3") // an argument that is not there
+	d := r.postponed(root, 4, 100, Params{Indexes: []int{5}}, "9", "3") // a missing argument
 	e := r.postponed(root, 5, 100, Params{}, "1", "2")
 	f := r.postponed(root, 6, 100, Params{}, "7")
 	if diff := cmp.Diff([]string{"deferred " + b, "none", "none", "none", "deferred " + f, "none"}, r.links(a, b, c, d, e, f)); diff != "" {
@@ -74,7 +74,7 @@ func TestSelectedArgumentsDecideWhatIsTheSame(t *testing.T) {
 	r.refused(CodeBadRequest, bad)
 }
 
-// A call without delay gives way to one that is due later, and collapses a backlog.
+// A call without a delay is replaced by one that is due later, and collapses a backlog.
 func TestTheOneThatIsDueLastSurvives(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -106,7 +106,7 @@ func TestDeferralCrossesRuns(t *testing.T) {
 	if diff := cmp.Diff([]string{"deferred " + ids[1], "deferred " + ids[2], "none"}, r.links(ids...)); diff != "" {
 		t.Error(diff)
 	}
-	r.ok(r.cancel(ids[0])) // the last call is not the first one's to cancel
+	r.ok(r.cancel(ids[0])) // cancelling the first call does not cancel the last
 	if r.result(ids[2]) != "none" {
 		t.Error("cancelling a deferred call cancelled the one in its place")
 	}
@@ -127,7 +127,7 @@ func TestWhatIsBeingCancelledTakesNobodysPlace(t *testing.T) {
 		r.ok(c)
 	}
 	doomed := r.postponed(root, maxSweep+200, 1000, Params{})
-	r.step(r.cancel(root), func() Request { // in the same entry: the sweep has not come by
+	r.step(r.cancel(root), func() Request { // in the same entry, before the sweep reaches it
 		c := call("S1", other, 1)
 		c.Delay, c.Defer = 10, &Params{}
 		return c
@@ -147,7 +147,7 @@ func TestARetryTakesItsPlaceAmongDeferredCalls(t *testing.T) {
 	c.Retries, c.Defer = limited(2, 100, 200), &Params{}
 	first := r.ok(c).ExecutionID
 	waiting := r.postponed(root, 2, 50, Params{})
-	r.ok(failed("S1", first, state.ResultError)) // tried again in 100 ms, later than the call
+	r.ok(failed("S1", first, state.ResultError)) // retried in 100 ms, later than the call
 	if diff := cmp.Diff([]string{"error", "none", "deferred " + next(first, 1)}, r.links(first, next(first, 1), waiting)); diff != "" {
 		t.Error(diff)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// deployment is a version of the deployment shop with module m; its bundle is called like its
+// deployment returns a version of the deployment shop with module m. Its bundle is named after its
 // content.
 func deployment(workspace, bundle string, expects int) *Deploy {
 	return &Deploy{Workspace: workspace, Name: "shop", Expects: expects, BlobKey: bundle, Size: 1, Imports: []string{"m"}, Modules: []ModuleManifest{module("m", "flow "+bundle)}}
@@ -26,7 +26,7 @@ func (r *rig) offer(session, workspace string, bundles ...string) {
 	r.soft.Sessions[session] = SoftSession{Serves: serves}
 }
 
-// bundle of the code of an execution.
+// bundle returns the bundle that holds the code of an execution.
 func (r *rig) bundle(execution string) string {
 	r.Helper()
 	e := r.execution(execution)
@@ -197,7 +197,7 @@ func TestArchivedWorkspacesHaveNoDeployments(t *testing.T) {
 	}
 }
 
-// A project that lay on the nodes is deployed, and then they are started again without it.
+// A project that was stored on the nodes is deployed, and the nodes are then restarted without it.
 func TestADeploymentTakesOverWhatNodesLeave(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -263,7 +263,7 @@ func TestRemoveADeployment(t *testing.T) {
 	}
 	r.refused(CodeNotFound, &RemoveDeployment{Workspace: w, Name: "shop"})
 	r.ok(deployment(w, "c", 0))
-	r.ok(remove) // arrives once more
+	r.ok(remove) // a duplicate request
 	if r.registered(w)["m/flow"] != "c" {
 		t.Error("a repeat removed what was deployed afterwards")
 	}
@@ -308,7 +308,7 @@ func TestScriptsMakeRoom(t *testing.T) {
 	r.refused(CodeBadRequest, named("another", true))
 }
 
-// A target that the deployed code lacks is not waited for as if a node had yet to import it.
+// A target that the deployed code lacks is not reported as waiting for a node to import it.
 func TestWhyADeployedTargetIsNotServed(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -17,7 +17,7 @@ func (r *rig) startAtDesk(by Principal, workspace string) Answer {
 
 var colleague = Principal{User: "ann", Role: "desk:office", Workspaces: []string{Everywhere}}
 
-// Older nodes look a role up in the same table, without those of the desk.
+// Older nodes look up a role in the same table, which lacks the desk roles there.
 func TestRolesOfTheDeskAllowNothingElse(t *testing.T) {
 	t.Parallel()
 	for role, valid := range map[string]bool{"desk:office": true, "desk:a,b": true, "link:a.b/c": true, "desk": false, "desk:": false, "desk:a,": false, "desk:*": false, "link:a": false} {
@@ -105,7 +105,7 @@ func TestTheHoldersOfALinkShareALimitOfMails(t *testing.T) {
 		holder.Visitor += "x"
 		first := request(holder)
 		r.ok(first)
-		r.ok(first) // which is no other mail
+		r.ok(first) // a duplicate sends no second mail
 	}
 	holder.Visitor = "new"
 	last := request(holder)

@@ -7,16 +7,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A session that drains takes what only it can run, if its node waits for the caller.
+// A draining session accepts calls that only it can run, if its node waits for the caller.
 func TestWhatADrainingSessionTakes(t *testing.T) {
 	t.Parallel()
 	task := func(number int64) func(*SubmitStep) { return func(c *SubmitStep) { c.Number = number } }
 	onS1 := func(c *SubmitStep) { c.Requires = tagsOf("node:S1") }
 	for name, c := range map[string]struct {
-		durable, alone bool // the caller; the session, so that no other one can run anything
+		durable, alone bool // the caller is durable; there is no other session
 		before         func(r *rig, root string)
 		call           func(c *SubmitStep)
-		want           string // its session, or a part of why it waits
+		want           string // its session, or part of the reason why it waits
 	}{
 		"another node can run it":            {call: task(1), want: "S2"},
 		"same_node=True":                     {call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
@@ -25,7 +25,7 @@ func TestWhatADrainingSessionTakes(t *testing.T) {
 		"no slot is free there":              {before: func(r *rig, _ string) { r.occupy("S1", 8, 1) }, call: onS1, want: "it starts when a slot is free on S1"},
 		"no other node":                      {alone: true, call: task(1), want: "S1"},
 		"a durable caller can go on later":   {alone: true, durable: true, call: task(1), want: "are being stopped"},
-		"a durable caller that has a stream": {alone: true, durable: true, before: func(r *rig, root string) { r.opened("S1", root, 0) }, call: task(1), want: "S1"},
+		"a durable caller that has a stream": {alone: true, durable: true, before: func(r *rig, root string) { r.openStreams("S1", root, 0) }, call: task(1), want: "S1"},
 		"the workspace is paused": {alone: true, before: func(r *rig, root string) {
 			r.ok(&PauseWorkspace{Workspace: r.execution(root).Workspace, RequestID: ulidAt(r.now)})
 		}, call: task(1), want: "the workspace is paused"},
@@ -61,7 +61,7 @@ func (r *rig) drainingCaller(durable, alone bool) (root string) {
 	return root
 }
 
-// where is the session that has an execution, or else why it waits.
+// where returns the session that an execution is assigned to, or else the reason why it waits.
 func (r *rig) where(id string) string {
 	r.Helper()
 	e := r.execution(id)
@@ -71,7 +71,8 @@ func (r *rig) where(id string) string {
 	return NewWhy(r.store.View()).cause(e, r.now).Reason
 }
 
-// What the node does not wait for stays in the queue, and does not hide what stands behind it.
+// A call that the node does not wait for stays in the queue, and does not block the calls behind
+// it.
 func TestWhatADrainingSessionLeaves(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -103,8 +104,8 @@ func TestWhatADrainingSessionLeaves(t *testing.T) {
 	}
 }
 
-// The node waits for a durable workflow that another execution there waits for, so it also takes
-// what that workflow calls.
+// The node waits for a durable workflow that another of its executions waits for, so it also
+// accepts that workflow's calls.
 func TestADrainingSessionTakesTheCallsOfACalledWorkflow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

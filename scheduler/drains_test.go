@@ -47,8 +47,8 @@ func TestBackDoesNotOpenANodeThatStops(t *testing.T) {
 	}
 }
 
-// The agent of a drained node does not move durable workflows, so these have to get their calls.
-// They do not count as busy while they wait.
+// The agent of a drained node does not move durable workflows, so their calls must still run. They
+// do not count as busy while they wait.
 func TestADrainedNodeFinishesItsRuns(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{false, true} {
@@ -74,7 +74,7 @@ func TestADrainedNodeFinishesItsRuns(t *testing.T) {
 	}
 }
 
-// A drain has no time limit, so the node also takes what its runs wait for through others.
+// A drain has no time limit, so the node also accepts calls that its runs wait for indirectly.
 func TestADrainedNodeTakesCallsFromFarBelow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

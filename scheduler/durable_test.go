@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// durable starts a durable run on session S1 and gives its root.
+// durable starts a durable run on session S1 and returns its root.
 func (r *rig) durable(options ...func(*SubmitRun)) string {
 	r.Helper()
 	w := r.workspace()
@@ -20,7 +20,7 @@ func (r *rig) durable(options ...func(*SubmitRun)) string {
 	return r.ok(q).ExecutionID
 }
 
-// step called by a durable run: equal is how many equal calls came before.
+// called submits a step of a durable run. equal is the number of equal calls before it.
 func (r *rig) called(parent string, number int64, argument string, equal int) string {
 	r.Helper()
 	c := call("S1", parent, number)
@@ -70,12 +70,12 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	if got := r.called(root, 4, "1", 2); got == first || got == again {
 		t.Error("a third equal call is not new")
 	}
-	// What its steps call is their own.
+	// Calls made by its steps are not matched with the workflow's calls.
 	step := r.called(root, 5, "3", 0)
 	if got := r.called(step, 1, "1", 0); got == first {
 		t.Error("the call of a step is given the call of the workflow")
 	}
-	// A call that says itself what it is known by.
+	// A call with explicit memo options.
 	c := call("S1", root, 6)
 	c.Arguments, c.Memo = []state.Value{{Data: []byte("1")}}, &Memo{Off: true}
 	if got := r.ok(c).ExecutionID; got == first || got == again {
@@ -98,7 +98,7 @@ func TestWhatIsResumed(t *testing.T) {
 		r := newRig(t)
 		root := r.durable(func(q *SubmitRun) { q.Durable = c.durable })
 		c.report.Session, c.report.Execution = "S1", root
-		c.report.Result.Retry = 9 // not for an agent to say
+		c.report.Result.Retry = 9 // an agent must not set this
 		r.ok(c.report)
 		if e := r.execution(root); (e.Result.Retry == 2) != c.resumed || !c.resumed && e.Result.Retry != 0 {
 			t.Errorf("%s: followed by attempt %d", name, e.Result.Retry)
@@ -121,7 +121,7 @@ func TestLossesWithoutProgressEndIt(t *testing.T) {
 		r.ok(failed("S1", root, state.ResultAbandoned))
 		r.drain()
 	}
-	for range 5 { // as often as it likes, with a completed step in between
+	for range 5 { // any number of times, with a completed step in between
 		lose(false)
 		root = next(root, 1)
 		lose(false)
@@ -140,7 +140,7 @@ func TestLossesWithoutProgressEndIt(t *testing.T) {
 	}
 }
 
-// A step of an earlier attempt that comes to its end while a later one is there is progress too.
+// A step of an earlier attempt that finishes during a later attempt also counts as progress.
 func TestProgressOfAnEarlierAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -163,8 +163,8 @@ func TestProgressOfAnEarlierAttempt(t *testing.T) {
 	}
 }
 
-// Losses are no failures: each retry has its own losses, and resumed attempts do not use up
-// retries.
+// Losses are not failures: each retry has its own count of losses, and resumed attempts do not use
+// up retries.
 func TestDurableWithRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -185,8 +185,8 @@ func TestDurableWithRetries(t *testing.T) {
 	}
 }
 
-// A workflow that is called is durable by its own option: the run that it becomes, not its
-// caller's.
+// A called workflow is durable according to its own option, which applies to its own run and not to
+// its caller's.
 func TestDurableCall(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -204,7 +204,7 @@ func TestDurableCall(t *testing.T) {
 	}
 }
 
-// What recurs begins anew: it does not find what the time before called.
+// Each recurrence starts afresh and does not reuse the calls of the previous one.
 func TestDurableRecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -226,8 +226,8 @@ func TestDurableRecurrence(t *testing.T) {
 	}
 }
 
-// A handle that is passed on is the same one again, although the step that it names was retried
-// meanwhile: the call that it is passed to is found.
+// A handle that is passed on stays the same even if its step was retried in the meantime, so the
+// call that receives it is found.
 func TestDurableHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -255,7 +255,7 @@ func TestDurableHandles(t *testing.T) {
 	}
 }
 
-// A durable run that has failed goes on where it failed when it is run again.
+// A failed durable run resumes at the point of failure when it is rerun.
 func TestDurableRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -291,8 +291,8 @@ func TestDurableFindsAnOpenStepAfterManySuspensions(t *testing.T) {
 	}
 }
 
-// A durable run that has begun goes on where it stood, also if the same is called meanwhile; before
-// its begin it may be deferred.
+// A durable run that has started resumes where it stopped, even if an equal call is made in the
+// meantime. Before it starts, it may be deferred.
 func TestDurableIsNotDeferredOnceItHasBegun(t *testing.T) {
 	t.Parallel()
 	later := func(q *SubmitRun) { q.Defer = &Params{All: true} }
@@ -347,8 +347,8 @@ func TestTheTaskOfADurableRunIsCalledAgain(t *testing.T) {
 	}
 }
 
-// TestWhatMayRunOnlyOnceIsNotCalledAgain loses a task that says so: neither its run nor its retries
-// call it again, nor does the workflow when it is lost in turn.
+// TestWhatMayRunOnlyOnceIsNotCalledAgain loses a task that may run only once. Neither its run nor
+// its retries call it again, nor does the workflow when it is lost in turn.
 func TestWhatMayRunOnlyOnceIsNotCalledAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

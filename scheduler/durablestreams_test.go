@@ -7,18 +7,17 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// streamed makes a task of a durable run that hands out a stream, and gives the task and the value
-// with the stream.
+// streamed creates a task of a durable run that returns a stream. It returns the task and the value
+// that holds the stream.
 func (r *rig) streamed(root string) (task, value string) {
 	r.Helper()
 	task = r.called(root, 1, "1", 0)
-	value = `{"type":"stream","id":"` + r.opened("S1", task, 0)[0] + `"}`
+	value = `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`
 	r.ok(valueOf("S1", task, value))
 	return task, value
 }
 
-// A run that is run again has a lost stream written again if a reader needs it, and the reader goes
-// on at its checkpoints.
+// A rerun rewrites a lost stream if a reader needs it, and the reader resumes from its checkpoints.
 func TestLostStreamsAreWrittenAgain(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -56,7 +55,7 @@ func TestLostStreamsAreWrittenAgain(t *testing.T) {
 			if got := r.called(root, 1, "1", 0); (got != task) != c.again {
 				t.Fatalf("the task is called again: %v", got != task)
 			} else if c.again {
-				value = `{"type":"stream","id":"` + r.opened("S1", got, 0)[0] + `"}`
+				value = `{"type":"stream","id":"` + r.openStreams("S1", got, 0)[0] + `"}`
 				r.ok(valueOf("S1", got, value))
 			}
 			found := r.called(root, 3, value, 0)
@@ -70,7 +69,7 @@ func TestLostStreamsAreWrittenAgain(t *testing.T) {
 	}
 }
 
-// Readers learn whose stream was lost, and how.
+// Readers are informed whose stream was lost, and how.
 func TestALostStreamNamesItsWriter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

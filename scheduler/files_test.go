@@ -6,29 +6,29 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// has opens a session of a node with files of its own.
-func (r *rig) has(session, files string) {
+// openWithFiles opens a session for a node that has its own files.
+func (r *rig) openWithFiles(session, files string) {
 	r.Helper()
 	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Targets: []state.DeclaredTarget{
 		{Module: "m", Name: "flow", Type: state.TypeWorkflow, Files: files}, {Module: "m", Name: "task", Type: state.TypeTask, Files: files}}})
 	r.ready(session, r.workspace())
 }
 
-// While the files of nodes are changed one after the other, a run stays with those that it began
-// with, as long as a node has them.
+// During a rolling change of the nodes' files, a run stays on the files that it started with, as
+// long as a node has them.
 func TestARunPrefersItsFiles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.has("S1", "old")
+	r.openWithFiles("S1", "old")
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
-	r.has("S2", "new")
+	r.openWithFiles("S2", "new")
 	ids := r.calls(root, 1, 1, 2, 3, 4)
 	for _, id := range ids {
 		if e := r.execution(id); e.Session != "S1" || e.OtherFiles {
 			t.Errorf("%s runs on %s", id, e.Session)
 		}
 	}
-	r.ok(&UpdateSession{Session: "S1", Targets: r.store.View().Session("S2").Targets}) // it reloads its files, and the process of the root has the old ones
+	r.ok(&UpdateSession{Session: "S1", Targets: r.store.View().Session("S2").Targets}) // it reloads its files; the root's process has the old ones
 	after := r.ok(call("S1", root, 9)).ExecutionID
 	if e := r.execution(after); e.Files != "new" || !e.OtherFiles {
 		t.Errorf("with no node left that has the old files, it is %+v", e)

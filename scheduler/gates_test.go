@@ -6,14 +6,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// many calls the task from the root, once for each of many customers.
-func (r *rig) many(root string, count int) (ids []string) {
+// callMany calls the task from the root, once for each of count customers.
+func (r *rig) callMany(root string, count int) (ids []string) {
 	r.Helper()
-	return r.manyFrom(root, 0, count)
+	return r.callManyFrom(root, 0, count)
 }
 
-// manyFrom is many for a root that has made so many calls.
-func (r *rig) manyFrom(root string, made, count int) (ids []string) {
+// callManyFrom is like callMany for a root that has already made the given number of calls.
+func (r *rig) callManyFrom(root string, made, count int) (ids []string) {
 	r.Helper()
 	for n := 0; n < count; n += 100 {
 		var calls []Request
@@ -39,8 +39,8 @@ func (r *rig) gates() (n int) {
 	return n
 }
 
-// Names without room cost nothing, however many there are. When their limits change, all that wait
-// behind them start.
+// Limit names without free capacity cost nothing, however many there are. When their limits change,
+// all calls that wait for them start.
 func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it counts allocations
 	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
 	step := func(customers int) float64 {
@@ -48,8 +48,8 @@ func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it coun
 		root := r.limited(9_999, customer)
 		w := r.execution(root).Workspace
 		r.ok(&SetLimit{Workspace: w, Name: customer.Name})
-		ids := r.many(root, customers)
-		if begun, gates := r.begun(ids), r.gates(); len(begun) > 0 || gates != customers {
+		ids := r.callMany(root, customers)
+		if begun, gates := r.assignedIndexes(ids), r.gates(); len(begun) > 0 || gates != customers {
 			t.Fatalf("%d have begun, %d of %d stand behind gates", len(begun), gates, customers)
 		}
 		allocs := testing.AllocsPerRun(20, func() {
@@ -57,7 +57,7 @@ func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it coun
 		})
 		r.ok(&SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 		r.drain()
-		if begun := r.begun(ids); len(begun) != customers {
+		if begun := r.assignedIndexes(ids); len(begun) != customers {
 			t.Errorf("%d of %d have begun after the limit was cleared", len(begun), customers)
 		}
 		r.drain()
@@ -71,7 +71,7 @@ func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it coun
 	}
 }
 
-// Each name opens at its own time, and the leader is told the first of these.
+// Each name opens at its own time, and the earliest of these is reported to the leader.
 func TestGatesOpenInTime(t *testing.T) {
 	t.Parallel()
 	customer := rated("customer:{id}", 1, 60_000)
@@ -88,13 +88,13 @@ func TestGatesOpenInTime(t *testing.T) {
 		}
 		r.now = r.last.Again
 		r.drain()
-		if got := len(r.begun(first)) + len(r.begun(second)); got != 2+want {
+		if got := len(r.assignedIndexes(first)) + len(r.assignedIndexes(second)); got != 2+want {
 			t.Errorf("%d have begun after %d ms, want %d", got, r.now-start, 2+want)
 		}
 	}
 }
 
-// Earlier versions had no gates: what waits behind names since then starts all the same.
+// Earlier versions had no gates. Calls that have been waiting for names since then still start.
 func TestWhatWaitsWithoutAGate(t *testing.T) {
 	t.Parallel()
 	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
@@ -102,7 +102,7 @@ func TestWhatWaitsWithoutAGate(t *testing.T) {
 	root := r.limited(9_999, customer)
 	w := r.execution(root).Workspace
 	r.ok(&SetLimit{Workspace: w, Name: customer.Name})
-	ids := r.many(root, 300)
+	ids := r.callMany(root, 300)
 	scratch := r.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
 		for row := range r.store.View().Rows() {
@@ -120,12 +120,12 @@ func TestWhatWaitsWithoutAGate(t *testing.T) {
 	r.step()
 	r.ok(&SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 	r.drain()
-	if begun := r.begun(ids); len(begun) != len(ids) {
+	if begun := r.assignedIndexes(ids); len(begun) != len(ids) {
 		t.Errorf("%d of %d have begun", len(begun), len(ids))
 	}
 }
 
-// With more names that have room than are looked at in one batch, all have their turn.
+// If more names have free capacity than one batch examines, all of them get a turn.
 func TestNamesTakeTurns(t *testing.T) {
 	t.Parallel()
 	const customers = maxGates + 50
@@ -146,7 +146,7 @@ func TestNamesTakeTurns(t *testing.T) {
 	for len(done) < customers*3/2 {
 		r.now++
 		r.step()
-		for _, i := range r.begun(ids) {
+		for _, i := range r.assignedIndexes(ids) {
 			if id := ids[i]; !done[id] {
 				done[id] = true
 				r.ok(valueOf("S1", id, "1"))
@@ -156,22 +156,22 @@ func TestNamesTakeTurns(t *testing.T) {
 			t.Fatal("nothing goes on")
 		}
 	}
-	if first := r.begun(ids[:customers]); len(first) != customers {
-		t.Errorf("%d have begun, but only %d of the first %d", len(r.begun(ids)), len(first), customers)
+	if first := r.assignedIndexes(ids[:customers]); len(first) != customers {
+		t.Errorf("%d have begun, but only %d of the first %d", len(r.assignedIndexes(ids)), len(first), customers)
 	}
 }
 
-// After a change of limits every name is looked at again, but not all in one batch, before which
-// nothing could start.
+// After a change of limits every name is reexamined, but not all in one batch, before which nothing
+// could start.
 func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
 	t.Parallel()
 	customer := rated("customer:{id}", 1, 3_600_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
 	r := newRig(t)
 	root := r.limited(9_999, customer)
-	r.many(root, 3*maxGates) // these begin
-	r.manyFrom(root, 3*maxGates, 3*maxGates)
-	looked := func() (n int) {
+	r.callMany(root, 3*maxGates) // these start
+	r.callManyFrom(root, 3*maxGates, 3*maxGates)
+	examined := func() (n int) {
 		under := map[int64]int{}
 		for row := range r.store.View().Rows() {
 			if g, ok := row.(*state.Gate); ok {
@@ -181,15 +181,15 @@ func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
 		}
 		return n
 	}
-	if looked() != 1 {
+	if examined() != 1 {
 		t.Fatal("the gates differ before the change")
 	}
 	r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "other", Most: 1})
-	if looked() != 2 || !r.last.More {
+	if examined() != 2 || !r.last.More {
 		t.Error("all names were looked at in one batch")
 	}
-	if r.drain(); looked() != 1 || r.gates() != 3*maxGates {
-		t.Errorf("%d gates, found under %d different limits", r.gates(), looked())
+	if r.drain(); examined() != 1 || r.gates() != 3*maxGates {
+		t.Errorf("%d gates, found under %d different limits", r.gates(), examined())
 	}
 }
 

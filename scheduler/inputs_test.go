@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// question of a running execution.
+// question returns a request by which a running execution asks for an input.
 func question(session, execution string, number int64, key string) *SubmitInput {
 	return &SubmitInput{Session: session, Execution: execution, Number: number, Key: key, Template: "Go on, {who}?",
 		Placeholders: []state.Placeholder{{Name: "who", Value: state.Value{Data: []byte(`"Joe"`)}}}, Schema: `{"type":"boolean"}`}
@@ -52,8 +52,8 @@ func TestInputsAreNumberedAndARepeatIsRecognised(t *testing.T) {
 	}
 }
 
-// A durable run that asked in the first format of stored data, where the key of a question was
-// another one, does not ask again.
+// A durable run that asked under the first storage format, in which questions had a different key,
+// does not ask again.
 func TestAQuestionIsFoundUnderItsFormerKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -76,7 +76,7 @@ func TestEqualKeysAreOneQuestion(t *testing.T) {
 	first := r.ok(question("S1", root, 1, "k"))
 	for number, change := range map[int64]func(*SubmitInput){
 		2: func(*SubmitInput) {},
-		3: func(q *SubmitInput) { q.Title, q.Actions, q.Initial = "T", []string{"Yes", "No"}, []byte("true") }, // the first ones stay
+		3: func(q *SubmitInput) { q.Title, q.Actions, q.Initial = "T", []string{"Yes", "No"}, []byte("true") }, // the original values are kept
 	} {
 		q := question("S1", root, number, "k")
 		change(q)
@@ -313,9 +313,9 @@ func TestTheLargestInputThatIsAcceptedCanBeAnswered(t *testing.T) {
 	r.ok(&RespondInput{RequestID: ulidAt(r.now), Input: input, Value: state.Value{Data: make([]byte, 4<<10)}})
 }
 
-// Whether an input is awaited costs as much as there are attempts that asked for it, not as much as
-// there are pairs of them.
-func TestAwaitedIsLinear(t *testing.T) { // counts allocations, so not beside others
+// The cost of checking whether an input is awaited is linear, not quadratic, in the number of
+// attempts that asked for it.
+func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
 	costs := map[int]float64{}
 	for _, many := range []int{50, 400} {
 		r := newRig(t)
@@ -342,7 +342,7 @@ func TestAwaitedIsLinear(t *testing.T) { // counts allocations, so not beside ot
 	}
 }
 
-// unshared is the n-th equal question with reuse_answer=False.
+// unshared returns the n-th identical question with reuse_answer=False.
 func unshared(execution string, number int64, ordinal int) *SubmitInput {
 	q := question("S1", execution, number, "k")
 	q.Ordinal = ordinal

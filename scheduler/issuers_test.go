@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestIssuers: a repeat changes nothing, and logins end with their issuer, or when they have
-// expired.
+// A repeated request changes nothing, and logins end when their issuer is removed or when they
+// expire.
 func TestIssuers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

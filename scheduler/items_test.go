@@ -27,7 +27,7 @@ func itemCall(parent string, number int64, batch string, index int) *SubmitStep 
 	return c
 }
 
-// runs reports whether a call was answered with an execution that a node has got.
+// runs submits a call, and returns its execution and whether that was assigned to a node.
 func (r *rig) runs(c *SubmitStep) (string, bool) {
 	r.Helper()
 	id := r.ok(c).ExecutionID
@@ -72,7 +72,7 @@ func TestAFailedItemRunsAgainOnlyAfterARerun(t *testing.T) {
 		t.Error("the workflow's own call was answered with an item")
 	}
 	root = r.rerunAfterFailure(root)
-	retried := itemCall(root, 2, batch, 2) // the task has got retries meanwhile
+	retried := itemCall(root, 2, batch, 2) // the task has since been given retries
 	retried.Type, retried.Item.Failure, retried.Equal = state.TypeTask, nil, 1
 	if a, b := r.ok(itemCall(root, 1, batch, 1)).ExecutionID, r.ok(retried).ExecutionID; a != steps[1] || b != steps[2] {
 		t.Errorf("items that have succeeded as %v are now %s and %s", steps[1:], a, b)

@@ -2,7 +2,7 @@ package scheduler
 
 import "testing"
 
-// TestJoinTokenCountsMachines: not requests, because the answer to one may be lost.
+// A join token counts machines, not requests, because the response to a request may be lost.
 func TestJoinTokenCountsMachines(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -10,7 +10,7 @@ func TestJoinTokenCountsMachines(t *testing.T) {
 	r.refused(CodeNotFound, use("m1"))
 	r.ok(&CreateJoinToken{Hash: "ab", Uses: 2, For: 60_000})
 	r.ok(use("m1"))
-	r.ok(&CreateJoinToken{Hash: "ab", Uses: 2, For: 60_000}) // a repeat does not begin anew
+	r.ok(&CreateJoinToken{Hash: "ab", Uses: 2, For: 60_000}) // a repeat does not reset the token
 	r.ok(use("m1"))
 	r.ok(use("m2"))
 	r.refused(CodeExpired, use("m3"))
@@ -18,7 +18,7 @@ func TestJoinTokenCountsMachines(t *testing.T) {
 	r.now += 60_001
 	r.refused(CodeExpired, use("m1"))
 	r.ok(&CreateJoinToken{Hash: "cd", Uses: 1, For: 60_000})
-	r.refused(CodeNotFound, use("m1")) // what has expired is forgotten
+	r.refused(CodeNotFound, use("m1")) // expired tokens are deleted
 	for _, bad := range []*CreateJoinToken{{Hash: "e", For: 60_000}, {Hash: "e", Uses: 1}, {Hash: "e", Uses: 1, For: 1 << 50}, {Hash: "e", Uses: 5000, For: 60_000}} {
 		r.refused(CodeBadRequest, bad)
 	}

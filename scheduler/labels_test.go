@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestLabelsOfARun: they come from its submission and its tasks, and the runs that it calls have
-// them, too.
+// A run's labels come from its submission and its tasks, and are inherited by the runs that it
+// calls.
 func TestLabelsOfARun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -42,7 +42,7 @@ func TestLabelsOfARun(t *testing.T) {
 	r.refused(CodeFenced, &LabelRun{Session: "S2", Execution: a.ExecutionID, Labels: state.Labels{"a": "b"}})
 }
 
-// TestLabelsOfASchedule are those of its runs.
+// A schedule's labels are applied to its runs.
 func TestLabelsOfASchedule(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -6,7 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// leased starts a run on S1 whose root calls a task there, as the request says; it gives the call.
+// leased starts a run on S1 whose root calls a task there, with the request modified by change. It
+// returns the call's execution.
 func (r *rig) leased(change func(*SubmitStep)) string {
 	r.Helper()
 	root := r.running()
@@ -15,8 +16,8 @@ func (r *rig) leased(change func(*SubmitStep)) string {
 	return r.ok(c).ExecutionID
 }
 
-// TestExtendLease: what is entitled to a longer lease gets it in its row, where nothing that
-// changes later can shorten it.
+// An execution that qualifies for a longer lease has it stored in its row, where no later change
+// can shorten it.
 func TestExtendLease(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -48,8 +49,8 @@ func TestExtendLease(t *testing.T) {
 	}
 }
 
-// TestSuccessorsWaitForALease: an attempt that was started by hand waits for its predecessor on a
-// silent node, and for nothing else there.
+// A manually started attempt waits for its predecessor on an unreachable node, and for nothing else
+// on that node.
 func TestSuccessorsWaitForALease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -79,7 +80,7 @@ func TestSuccessorsWaitForALease(t *testing.T) {
 	}
 }
 
-// TestEndLease: the end of one lease leaves the others of the session alone.
+// Ending one lease does not affect the session's other leases.
 func TestEndLease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -105,7 +106,7 @@ func TestEndLease(t *testing.T) {
 	}
 }
 
-// TestLoseNode: a person's word ends the leases of a node that is out of contact, and of no other.
+// A user can end the leases of a node only if the node is unreachable.
 func TestLoseNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -127,7 +128,7 @@ func TestLoseNode(t *testing.T) {
 	}
 }
 
-// TestSilentExecutionsTakeNoCacheHits: no new call waits for a node that is out of contact.
+// No new call waits for an unreachable node.
 func TestSilentExecutionsTakeNoCacheHits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -149,8 +150,7 @@ func TestSilentExecutionsTakeNoCacheHits(t *testing.T) {
 	}
 }
 
-// TestLossSaysWhatWouldHaveHelped: where nothing was said about losses, the reason names the
-// options.
+// If no option for handling losses was set, the reason names the options.
 func TestLossSaysWhatWouldHaveHelped(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// limited opens a session whose task needs the names, and starts the root of a run on it.
-// Afterwards nothing is held, whatever was given away, until occupy says so.
+// limited opens a session whose task is subject to limits, and starts a run's root on it.
+// Afterwards nothing is held, regardless of assignments, until occupy is called.
 func (r *rig) limited(slots int, limits ...state.DeclaredLimit) (root string) {
 	r.Helper()
 	w := r.workspace()
@@ -28,7 +28,7 @@ func (r *rig) declare(session string, slots int, limits ...state.DeclaredLimit) 
 
 func number(n int) []state.Value { return []state.Value{{Data: fmt.Append(nil, n)}} }
 
-// calls calls the task from the root with each of the arguments, and gives the ids.
+// callEach calls the task from root once per argument, and returns the execution IDs.
 func (r *rig) calls(root string, from int64, arguments ...int) (ids []string) {
 	r.Helper()
 	for i, a := range arguments {
@@ -39,8 +39,8 @@ func (r *rig) calls(root string, from int64, arguments ...int) (ids []string) {
 	return ids
 }
 
-// begun are those that were given to a session, as their places in the list.
-func (r *rig) begun(ids []string) (out []int) {
+// assignedIndexes returns the indexes in ids of the executions that were assigned to a session.
+func (r *rig) assignedIndexes(ids []string) (out []int) {
 	r.Helper()
 	for i, id := range ids {
 		if r.execution(id).Session != "" {
@@ -71,7 +71,7 @@ func TestLimits(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			ids := r.calls(r.limited(9, c.limits...), 1, c.arguments...)
-			if diff := cmp.Diff(c.want, r.begun(ids)); diff != "" {
+			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error(diff)
 			}
 		})
@@ -87,32 +87,33 @@ func TestALimitIsHeldByProcesses(t *testing.T) {
 	alive := map[string]bool{ids[0]: true}
 	r.soft.Holds = func(_, execution string) bool { return alive[execution] }
 	r.ok(valueOf("S1", ids[0], "1"))
-	if got := r.begun(ids); len(got) != 1 {
+	if got := r.assignedIndexes(ids); len(got) != 1 {
 		t.Errorf("begun are %v although the process of the first lives", got)
 	}
 	delete(alive, ids[0])
 	r.step()
-	if got := r.begun(ids); len(got) != 2 {
+	if got := r.assignedIndexes(ids); len(got) != 2 {
 		t.Errorf("begun are %v after the process of the first has ended", got)
 	}
-	// A leader that has not heard of the agent waits for the lease of what it ran.
+	// A leader that has had no contact with the agent waits for the leases of its executions to
+	// expire.
 	silence := int64(0)
 	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
 	r.ok(valueOf("S1", ids[1], "1"))
 	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Most: 1})
 	r.ready("S2", r.execution(root).Workspace)
 	r.step()
-	if got := r.begun(ids); len(got) != 2 {
+	if got := r.assignedIndexes(ids); len(got) != 2 {
 		t.Errorf("begun are %v although the process of the second may live", got)
 	}
 	silence = ShortLease
 	r.step()
-	if got := r.begun(ids); len(got) != 3 {
+	if got := r.assignedIndexes(ids); len(got) != 3 {
 		t.Errorf("begun are %v after the lease of the second", got)
 	}
 }
 
-// Of several numbers the lowest holds, unless a person has set another.
+// The lowest of several declared limits applies, unless a user has set another.
 func TestWhichLimitHolds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -125,14 +126,14 @@ func TestWhichLimitHolds(t *testing.T) {
 		want   int
 	}{
 		{&SetLimit{Workspace: w, Name: "db", Most: 3}, 3},
-		{&SetLimit{Workspace: w, Name: "d{x}", Most: 9}, 3}, // db has a number of its own
+		{&SetLimit{Workspace: w, Name: "d{x}", Most: 9}, 3}, // db has its own limit
 		{&SetLimit{Workspace: w, Name: "db", Clear: true}, 9},
 	} {
-		if c.want == 3 && len(r.begun(ids)) < 2 {
-			t.Fatalf("%d have begun, want the lowest declared number", len(r.begun(ids)))
+		if c.want == 3 && len(r.assignedIndexes(ids)) < 2 {
+			t.Fatalf("%d have begun, want the lowest declared number", len(r.assignedIndexes(ids)))
 		}
 		r.ok(c.change)
-		if got := len(r.begun(ids)); got != c.want {
+		if got := len(r.assignedIndexes(ids)); got != c.want {
 			t.Errorf("%d have begun after %+v, want %d", got, c.change, c.want)
 		}
 	}
@@ -173,7 +174,7 @@ func TestWordOf(t *testing.T) {
 	}
 }
 
-// Other work is placed at once, however much waits behind a full limit.
+// Other work is placed immediately, however large the backlog behind a full limit.
 func TestABacklogBehindALimitHoldsUpNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -192,7 +193,7 @@ func TestABacklogBehindALimitHoldsUpNothing(t *testing.T) {
 		t.Error("another target waits")
 	}
 	r.drain()
-	if other := r.calls(root, 3000, 8); len(r.begun(other)) == 0 {
+	if other := r.calls(root, 3000, 8); len(r.assignedIndexes(other)) == 0 {
 		t.Error("another customer waits")
 	}
 	v := r.store.View()

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// registered returns what is registered in a workspace: definitions by module/name.
+// registered returns the workflow definitions registered in a workspace, keyed by module/name.
 func (r *rig) registered(workspace string) map[string]string {
 	out := map[string]string{}
 	for w := range r.store.View().Workflows(workspace) {
@@ -30,7 +30,7 @@ func module(name string, flows ...string) ModuleManifest {
 func TestRegisterManifests(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	w, other := r.room("p", "w", ""), r.room("p", "other", "")
+	w, other := r.newWorkspace("p", "w", ""), r.newWorkspace("p", "other", "")
 	register := func(modules ...ModuleManifest) { r.ok(&RegisterManifests{Workspace: w, Modules: modules}) }
 	see := func(want map[string]string) {
 		t.Helper()
@@ -66,12 +66,12 @@ func TestRegisterManifests(t *testing.T) {
 	see(map[string]string{"m.sub/a": "1", "n/a": "1"})
 }
 
-// The first format kept no options, and alerts came later still. Code that has not changed gets
-// them all the same.
+// The first storage format had no options, and alerts were added later still. Registering adds them
+// even if the code has not changed.
 func TestRegisteringAddsWhatIsNotStored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	w := r.room("p", "w", "")
+	w := r.newWorkspace("p", "w", "")
 	m := module("m", "a 1")
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
 	at := r.store.View().Workflow(w, "m", "a").RegisteredAt

@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestTheNodeOfASchedule: what requires the id of a node runs on no other one of the same name.
-// Once the id is gone for good, the name counts.
+// Work that requires a node's ID does not run on another node with the same name. Once that ID is
+// permanently gone, the name is used instead.
 func TestTheNodeOfASchedule(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -6,14 +6,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// memoised is a call with arguments of this text, memoised by all of them.
+// memoised returns a call with the given string arguments, memoised on all of them.
 func memoised(session, parent string, number int64, arguments ...string) *SubmitStep {
 	c := call(session, parent, number)
-	c.Arguments, c.Memo = texts(arguments...), &Memo{Params: Params{All: true}}
+	c.Arguments, c.Memo = valuesFromStrings(arguments...), &Memo{Params: Params{All: true}}
 	return c
 }
 
-func texts(data ...string) (out []state.Value) {
+func valuesFromStrings(data ...string) (out []state.Value) {
 	for _, d := range data {
 		out = append(out, state.Value{Data: []byte(d)})
 	}
@@ -26,7 +26,7 @@ func TestAnEqualCallIsGivenWhatIsThere(t *testing.T) {
 	root := r.running()
 	first := r.ok(memoised("S1", root, 1, `"a"`))
 	steps := func() int { return r.store.View().Run(first.RunID).Steps }
-	same := r.ok(memoised("S1", root, 2, `"a"`)) // while it is open
+	same := r.ok(memoised("S1", root, 2, `"a"`)) // while it is unfinished
 	if same != first || steps() != 2 {
 		t.Errorf("answered %+v, want %+v", same, first)
 	}
@@ -38,7 +38,7 @@ func TestAnEqualCallIsGivenWhatIsThere(t *testing.T) {
 		t.Error("other arguments are given the same")
 	}
 	plain := call("S1", root, 5)
-	plain.Arguments = texts(`"a"`)
+	plain.Arguments = valuesFromStrings(`"a"`)
 	if other := r.ok(plain); other == first {
 		t.Error("a call without memo was given a memoised one")
 	}
@@ -77,7 +77,7 @@ func TestARepeatOfAHitIsAnsweredAlike(t *testing.T) {
 	r.refused(CodeFenced, memoised("S9", root, 2, `1`))
 }
 
-// What ended as anything but a value is not found, the newest of the others is.
+// Executions that ended without a value are skipped; the newest of the others is found.
 func TestWhichExecutionIsFound(t *testing.T) {
 	t.Parallel()
 	ends := map[string]func(r *rig, id string){
@@ -105,7 +105,7 @@ func TestWhichExecutionIsFound(t *testing.T) {
 			if got, want := second == first, name == "open" || name == "value"; got != want {
 				t.Errorf("found %v, want %v", got, want)
 			}
-			// A re-run of the step is newer than all.
+			// A re-run of the step is the newest execution.
 			r.now++
 			again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: first.StepID})
 			if third := r.ok(memoised("S1", root, 3, `1`)); third.ExecutionID != again.ExecutionID {
@@ -137,7 +137,7 @@ func TestADerivedWorkspaceFindsWhatItsBaseCalled(t *testing.T) {
 	child := r.ok(memoised("S1", root, 1, `1`))
 	r.ok(valueOf("S1", child.ExecutionID, "1"))
 	r.ok(valueOf("S1", root, "1"))
-	derived := r.room("p", "derived", r.execution(root).Workspace)
+	derived := r.newWorkspace("p", "derived", r.execution(root).Workspace)
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.ready("S2", derived)
 	step, _ := state.ParseExecutionID(root)
@@ -147,8 +147,8 @@ func TestADerivedWorkspaceFindsWhatItsBaseCalled(t *testing.T) {
 	}
 }
 
-// TestNobodyIsGivenWhatIsBeingCancelled: from the entry of the cancellation on, whether the sweep
-// has come there or not.
+// An execution is not reused once its cancellation is committed, whether or not the sweep has
+// reached it.
 func TestNobodyIsGivenWhatIsBeingCancelled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -222,8 +222,8 @@ func TestTheRunsMemoAndTheCallsOwn(t *testing.T) {
 				t.Errorf("the root has a key: %v", got)
 			}
 			one, other := call("S1", root, 1), call("S1", root, 2)
-			one.Memo, one.Arguments = c.one, texts("1", "2")
-			other.Memo, other.Arguments = c.other, texts(c.arguments...)
+			one.Memo, one.Arguments = c.one, valuesFromStrings("1", "2")
+			other.Memo, other.Arguments = c.other, valuesFromStrings(c.arguments...)
 			if got := r.ok(one) == r.ok(other); got != c.found {
 				t.Errorf("found %v, want %v", got, c.found)
 			}
@@ -267,20 +267,20 @@ func TestArgumentsKey(t *testing.T) {
 	}
 	keys := map[string]string{}
 	for name, key := range map[string]string{
-		"a":                  argumentsKey("n", "", Params{All: true}, texts("a")),
-		"a, by index":        argumentsKey("n", "", Params{Indexes: []int{0}}, texts("a", "b")),
-		"a, b":               argumentsKey("n", "", Params{All: true}, texts("a", "b")),
-		"b, a":               argumentsKey("n", "", Params{Indexes: []int{1, 0}}, texts("a", "b")),
-		"ab":                 argumentsKey("n", "", Params{All: true}, texts("ab")),
-		"none":               argumentsKey("n", "", Params{Indexes: []int{}}, texts("a")),
-		"none of other":      argumentsKey("m", "", Params{Indexes: []int{}}, texts("a")),
-		"absent":             argumentsKey("n", "", Params{Indexes: []int{1}}, texts("a")),
-		"the text absent":    argumentsKey("n", "", Params{Indexes: []int{0}}, texts("absent")),
+		"a":                  argumentsKey("n", "", Params{All: true}, valuesFromStrings("a")),
+		"a, by index":        argumentsKey("n", "", Params{Indexes: []int{0}}, valuesFromStrings("a", "b")),
+		"a, b":               argumentsKey("n", "", Params{All: true}, valuesFromStrings("a", "b")),
+		"b, a":               argumentsKey("n", "", Params{Indexes: []int{1, 0}}, valuesFromStrings("a", "b")),
+		"ab":                 argumentsKey("n", "", Params{All: true}, valuesFromStrings("ab")),
+		"none":               argumentsKey("n", "", Params{Indexes: []int{}}, valuesFromStrings("a")),
+		"none of other":      argumentsKey("m", "", Params{Indexes: []int{}}, valuesFromStrings("a")),
+		"absent":             argumentsKey("n", "", Params{Indexes: []int{1}}, valuesFromStrings("a")),
+		"the text absent":    argumentsKey("n", "", Params{Indexes: []int{0}}, valuesFromStrings("absent")),
 		"version":            argumentsKey("n", "1", Params{Indexes: []int{}}, nil),
 		"namespace, version": argumentsKey("", "n", Params{Indexes: []int{}}, nil),
-		"1.0":                argumentsKey("n", "", Params{All: true}, texts("1.0")),
-		"1":                  argumentsKey("n", "", Params{All: true}, texts("1")),
-		"aaa":                argumentsKey("n", "", Params{All: true}, texts("aaa")),
+		"1.0":                argumentsKey("n", "", Params{All: true}, valuesFromStrings("1.0")),
+		"1":                  argumentsKey("n", "", Params{All: true}, valuesFromStrings("1")),
+		"aaa":                argumentsKey("n", "", Params{All: true}, valuesFromStrings("aaa")),
 		"aaa in a blob":      argumentsKey("n", "", Params{All: true}, []state.Value{blob}),
 		"R:1:1":              argumentsKey("n", "", Params{All: true}, []state.Value{handle("R:1:1")}),
 		"R:1:1 renamed":      argumentsKey("n", "", Params{All: true}, []state.Value{renamed}),
@@ -311,8 +311,8 @@ func TestArgumentsKey(t *testing.T) {
 	}
 }
 
-// A hit costs an entry that does not grow with the number of calls, and does not read the hits
-// before it.
+// The log entry for a hit does not grow with the number of calls, and a hit does not read earlier
+// hits.
 func TestAHitCostsTheSameWhateverWentBefore(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	root := r.running()

@@ -9,7 +9,7 @@ import (
 
 const gib = 1 << 30
 
-// machine opens a session with so many GiB of memory, which serves a workflow and a task.
+// machine opens a session that has size GiB of memory and serves a workflow and a task.
 func (r *rig) machine(session string, size int64, needs state.Amounts) {
 	r.Helper()
 	w := r.workspace()
@@ -19,22 +19,22 @@ func (r *rig) machine(session string, size int64, needs state.Amounts) {
 	r.ready(session, w)
 }
 
-// ends gives an execution a value, after it has used so many bytes.
-func (r *rig) ends(id string, memory int64) {
+// finishUsing completes an execution with a value, reporting the given memory usage in bytes.
+func (r *rig) finishUsing(id string, memory int64) {
 	r.Helper()
 	result := valueOf(r.execution(id).Session, id, "1")
 	result.Used = &state.Usage{Memory: memory}
 	r.ok(result)
 }
 
-// starves ends an execution as the kernel does.
-func (r *rig) starves(id string, memory int64) {
+// oomKill ends an execution as if the kernel had OOM-killed it.
+func (r *rig) oomKill(id string, memory int64) {
 	r.Helper()
 	r.ok(&ReportResult{Session: r.execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, OOMKilled: true},
 		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Vanished: true}}})
 }
 
-// caller starts a run, and gives a function that makes its next call.
+// caller starts a run, and returns its root and a function that makes the root's next call.
 func (r *rig) caller() (root string, next func(...func(*SubmitStep)) string) {
 	root = r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	number := int64(0)
@@ -59,8 +59,8 @@ func TestExpectedMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		needs  state.Amounts
 		before []int64
-		begin  int    // of five calls
-		why    string // the others wait
+		begin  int    // how many of five calls start
+		why    string // why the others wait
 	}{
 		"nothing is known":          {begin: 5},
 		"once says nothing":         {before: repeat(1, 3*gib), begin: 5},
@@ -78,17 +78,17 @@ func TestExpectedMemory(t *testing.T) {
 			r.machine("S1", 8, c.needs)
 			_, next := r.caller()
 			for _, peak := range c.before {
-				r.ends(next(), peak)
+				r.finishUsing(next(), peak)
 			}
 			ids := []string{next(), next(), next(), next(), next()}
-			if got := r.begun(ids); len(got) != c.begin {
+			if got := r.assignedIndexes(ids); len(got) != c.begin {
 				t.Fatalf("%d have begun, not %d", len(got), c.begin)
 			}
 			if got := r.where(ids[4]); !strings.Contains(got, c.why) {
 				t.Errorf("the last one: %s", got)
 			}
-			for _, id := range ids { // each has begun when those before it are over
-				r.ends(id, 0)
+			for _, id := range ids { // each starts once the earlier ones have finished
+				r.finishUsing(id, 0)
 			}
 		})
 	}
@@ -100,7 +100,7 @@ func TestSmallTasksLeaveNoTrace(t *testing.T) {
 	r.machine("S1", 8, nil)
 	_, next := r.caller()
 	for range 3 {
-		r.ends(next(), state.NotableMemory-1)
+		r.finishUsing(next(), state.NotableMemory-1)
 	}
 	e := r.execution(next())
 	if v := r.store.View(); v.Hold(e) != nil || v.Served(e.Workspace, "m", "task").Peaks != nil {
@@ -108,29 +108,29 @@ func TestSmallTasksLeaveNoTrace(t *testing.T) {
 	}
 }
 
-// Programs that have worked do not begin to wait forever: a caller with much memory does not keep
-// out its own calls. It does keep out new runs.
+// Programs that used to work must not deadlock: a caller that uses a lot of memory does not block
+// its own calls. It does block new runs.
 func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("S1", 8, nil)
 	for range 2 {
 		root, next := r.caller()
-		r.ends(next(), 5*gib)
-		r.ends(root, 5*gib)
+		r.finishUsing(next(), 5*gib)
+		r.finishUsing(root, 5*gib)
 	}
 	root, next := r.caller()
 	first, second := next(), next()
 	other, _ := r.caller()
-	if got := r.begun([]string{first, second, other}); len(got) != 1 || r.where(first) != "S1" {
+	if got := r.assignedIndexes([]string{first, second, other}); len(got) != 1 || r.where(first) != "S1" {
 		t.Fatalf("begun are %v", got)
 	}
-	r.ends(first, 5*gib)
-	r.ends(second, 5*gib)
+	r.finishUsing(first, 5*gib)
+	r.finishUsing(second, 5*gib)
 	if got := r.where(other); !strings.Contains(got, "have needed 5 GiB") {
 		t.Errorf("the next run: %s", got)
 	}
-	r.ends(root, 5*gib)
+	r.finishUsing(root, 5*gib)
 	if got := r.where(other); got != "S1" {
 		t.Errorf("the next run, after the first: %s", got)
 	}
@@ -144,15 +144,15 @@ func TestOutOfMemoryIsTriedAgainWithMoreRoom(t *testing.T) {
 	two := 2
 	retried, plain := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
 	r.machine("beta", 16, nil)
-	r.starves(plain, 3*gib)
+	r.oomKill(plain, 3*gib)
 	want := "killed. It had 3 GiB of the 4 GiB of alpha when the memory ran out. beta has 16 GiB. With retries=, it would have been tried again with more room."
 	if got := r.execution(plain).Result.Error.Message; got != want {
 		t.Errorf("without retries: %s", got)
 	}
 	onBeta := func(c *SubmitStep) { c.Requires = tagsOf("node:beta") }
-	r.ends(next(onBeta), 3*gib)
+	r.finishUsing(next(onBeta), 3*gib)
 	others := []string{next(onBeta), next(onBeta), next(onBeta)}
-	r.starves(retried, 3*gib)
+	r.oomKill(retried, 3*gib)
 	again := state.RunOf(retried) + ":2:2"
 	if got := r.where(again); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
 		t.Errorf("the next attempt: %s", got)
@@ -161,14 +161,14 @@ func TestOutOfMemoryIsTriedAgainWithMoreRoom(t *testing.T) {
 	if got := r.where(next()); got != "alpha" && got != "beta" {
 		t.Errorf("a call behind it: %s", got)
 	}
-	r.ends(others[0], gib)
-	r.ends(others[1], gib)
+	r.finishUsing(others[0], gib)
+	r.finishUsing(others[1], gib)
 	if got := r.where(again); got != "beta" {
 		t.Errorf("when there is room: %s", got)
 	}
 }
 
-// What a cancelled execution has used comes after its result. A repeat teaches nothing.
+// The usage of a cancelled execution arrives after its result. A repeated report adds nothing.
 func TestUsageAfterTheResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -186,28 +186,28 @@ func TestUsageAfterTheResult(t *testing.T) {
 	}
 }
 
-// hungry makes the task known to use so many bytes, and gives a caller.
-func (r *rig) hungry(memory int64) (root string, next func(...func(*SubmitStep)) string) {
+// withMemoryHistory records that the task uses the given number of bytes, and returns a caller.
+func (r *rig) withMemoryHistory(memory int64) (root string, next func(...func(*SubmitStep)) string) {
 	root, next = r.caller()
-	r.ends(next(), memory)
-	r.ends(next(), memory)
+	r.finishUsing(next(), memory)
+	r.finishUsing(next(), memory)
 	return root, next
 }
 
-// Tasks that have asked for a result which is there, or is on its way, end by themselves. So others
-// wait for them.
+// Tasks that have requested a result that is available or on its way finish on their own, so other
+// tasks wait for them.
 func TestWhoCountsAsWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("S1", 8, nil)
-	_, next := r.hungry(3 * gib)
+	_, next := r.withMemoryHistory(3 * gib)
 	done, _ := r.caller()
-	r.ends(done, 0)
+	r.finishUsing(done, 0)
 	running, _ := r.caller()
 	ids := []string{next(), next(), next()}
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: []string{done}})
 	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: []string{running}})
-	if got := r.begun(ids); len(got) != 2 {
+	if got := r.assignedIndexes(ids); len(got) != 2 {
 		t.Errorf("begun are %v", got)
 	}
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: ids[2:]})
@@ -221,14 +221,14 @@ func TestMemoryIsKeptForWhatIsOverdue(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("S1", 8, nil)
-	_, next := r.hungry(2 * gib)
+	_, next := r.withMemoryHistory(2 * gib)
 	two := 2
 	large, first := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
-	r.starves(large, 3*gib)
+	r.oomKill(large, 3*gib)
 	large = large[:len(large)-1] + "2"
 	r.now++
 	second := next()
-	r.ends(first, gib)
+	r.finishUsing(first, gib)
 	r.now += overdueAfter
 	third := next()
 	if got := r.where(third); !strings.Contains(got, "S1 keeps its memory for "+large[:len(large)-2]) || r.last.Again == 0 {
@@ -238,15 +238,15 @@ func TestMemoryIsKeptForWhatIsOverdue(t *testing.T) {
 	if r.step(); r.where(third) != "S1" {
 		t.Errorf("when what is in the way has lasted long: %s", r.where(third))
 	}
-	r.ends(second, gib)
+	r.finishUsing(second, gib)
 	fourth := next()
-	r.ends(third, gib)
+	r.finishUsing(third, gib)
 	if a, b := r.where(large), r.where(fourth); a != "S1" || b == "S1" {
 		t.Errorf("the overdue one: %s; the one after it: %s", a, b)
 	}
 }
 
-// The larger machine will never have room, because the caller has its GPU.
+// The larger machine will never have capacity, because the caller holds its GPU.
 func TestExpectedMemoryBesideAGPU(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -266,7 +266,7 @@ func TestExpectedMemoryBesideAGPU(t *testing.T) {
 		if got := r.where(id); got != "beta" {
 			t.Fatal(got)
 		}
-		r.ends(id, 8*gib-1)
+		r.finishUsing(id, 8*gib-1)
 	}
 }
 
@@ -278,14 +278,14 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	r.machine("S1", 8, nil)
 	r.ok(&UpdateSession{Session: "S1", Targets: append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
 	r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
-	_, next := r.hungry(5 * gib)
+	_, next := r.withMemoryHistory(5 * gib)
 	inner := func(c *SubmitStep) { c.Target = "inner" }
 	below := call("S1", next(), 1)
 	inner(below)
 	below.Retries = &state.Retries{}
 	first := r.ok(below).ExecutionID // reserves no memory, as the target has no history yet
-	r.ends(next(inner), 4*gib)
-	r.ends(next(inner), 4*gib)
+	r.finishUsing(next(inner), 4*gib)
+	r.finishUsing(next(inner), 4*gib)
 
 	alive := true
 	r.soft.Holds = func(_, execution string) bool { return execution != first || alive }
@@ -302,8 +302,8 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	}
 }
 
-// Callers do not pile up: the call for which one waits comes before the next caller, whether it
-// fits beside it or not.
+// Callers do not pile up: an awaited call starts before the next caller, whether or not it fits
+// alongside.
 func TestCallsComeBeforeMoreCallers(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int64{2 * gib, 4 * gib} {
@@ -311,17 +311,17 @@ func TestCallsComeBeforeMoreCallers(t *testing.T) {
 		r.machine("S1", 8, nil)
 		r.ok(&UpdateSession{Session: "S1", Targets: append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
 		r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
-		_, next := r.hungry(5 * gib)
+		_, next := r.withMemoryHistory(5 * gib)
 		inner := func(c *SubmitStep) { c.Target = "inner" }
-		r.ends(next(inner), size)
-		r.ends(next(inner), size)
+		r.finishUsing(next(inner), size)
+		r.finishUsing(next(inner), size)
 		callers := []string{next(), next(), next()}
 		r.now++
 		below := call("S1", callers[0], 1)
 		inner(below)
 		id := r.ok(below).ExecutionID
 		r.drain()
-		if got := r.begun(callers); len(got) != 1 || r.where(id) != "S1" {
+		if got := r.assignedIndexes(callers); len(got) != 1 || r.where(id) != "S1" {
 			t.Errorf("calls of %d GiB: begun are %v, and the call: %s", size/gib, got, r.where(id))
 		}
 	}

@@ -7,8 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestACalledWorkflowHasItsRegisteredOptions calls a workflow that the caller knows by its name
-// alone.
+// The caller refers to the workflow by name only.
 func TestACalledWorkflowHasItsRegisteredOptions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

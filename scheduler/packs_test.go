@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// written is what a pack's file would have of each run.
-func (r *rig) written(runs ...string) map[string][]state.Effect {
+// rowsToPack returns the rows that a pack file would contain for each run.
+func (r *rig) rowsToPack(runs ...string) map[string][]state.Effect {
 	r.Helper()
 	rows := map[string][]state.Effect{}
 	for _, run := range runs {
@@ -25,8 +25,8 @@ func (r *rig) written(runs ...string) map[string][]state.Effect {
 	return rows
 }
 
-// packing asks for some runs of workspace w to be packed as they are now.
-func (r *rig) packing(pack string, runs ...string) *PackRuns {
+// packRequest returns a request to pack the given runs of workspace w in their current state.
+func (r *rig) packRequest(pack string, runs ...string) *PackRuns {
 	r.Helper()
 	q := &PackRuns{File: PackFile{ID: pack, BlobKey: "key of " + pack, Size: 1, First: 1, Last: 2}, Workspace: r.workspace(), Before: r.now}
 	for _, run := range runs {
@@ -39,7 +39,7 @@ func (r *rig) packing(pack string, runs ...string) *PackRuns {
 	return q
 }
 
-// finished makes a run with one child that is over.
+// finished creates a finished run with one child.
 func (r *rig) finished() (run string) {
 	r.Helper()
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
@@ -69,9 +69,9 @@ func TestARunLeavesAndReturnsAsItWas(t *testing.T) {
 	r.workspace()
 	r.session("S1", 8)
 	run, other := r.finished(), r.finished()
-	rows := r.written(run, other)
-	r.ok(r.packing("P1", run))
-	r.ok(r.packing("P1", other))
+	rows := r.rowsToPack(run, other)
+	r.ok(r.packRequest("P1", run))
+	r.ok(r.packRequest("P1", other))
 	v := r.store.View()
 	if v.Run(run) != nil || rowsOf(v, run)+rowsOf(v, other) != 0 || r.packed(run) != "P1" || r.packed(other) != "P1" || r.packed("Rnone") != "" {
 		t.Errorf("%d rows stay, packed in %q", rowsOf(v, run), r.packed(run))
@@ -82,7 +82,7 @@ func TestARunLeavesAndReturnsAsItWas(t *testing.T) {
 	unpack := &UnpackRuns{Runs: []UnpackedRun{{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}}}
 	r.ok(unpack)
 	r.ok(unpack) // a repeat
-	if diff := cmp.Diff(rows[run], r.written(run)[run], encoded); diff != "" || r.packed(run) != "" || r.packed(other) != "P1" {
+	if diff := cmp.Diff(rows[run], r.rowsToPack(run)[run], encoded); diff != "" || r.packed(run) != "" || r.packed(other) != "P1" {
 		t.Errorf("it came back changed: %s", diff)
 	}
 	if again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"}); again.ExecutionID != run+":2:2" {
@@ -101,29 +101,29 @@ func TestWhatIsNeededStays(t *testing.T) {
 	spawned := r.ok(q).ExecutionID
 	child := r.execution(spawned).Result.Link
 	r.ok(valueOf("S1", child, "1"))
-	r.ok(r.packing("P1", state.RunOf(root), state.RunOf(child)))
+	r.ok(r.packRequest("P1", state.RunOf(root), state.RunOf(child)))
 	if r.packed(state.RunOf(root)) != "" || r.packed(state.RunOf(child)) != "" {
 		t.Error("a run that goes on was packed, or one that has its outcome")
 	}
 	r.ok(valueOf("S1", root, "2"))
-	early := r.packing("P1", state.RunOf(root), state.RunOf(child))
+	early := r.packRequest("P1", state.RunOf(root), state.RunOf(child))
 	early.Before = r.now - 1
 	r.ok(early)
-	changed := r.packing("P1", state.RunOf(root))
+	changed := r.packRequest("P1", state.RunOf(root))
 	changed.Runs[0].Digest++
 	r.ok(changed)
 	if r.packed(state.RunOf(root)) != "" {
 		t.Error("a run was packed too early, or as it is no more")
 	}
-	rows := r.written(state.RunOf(root), state.RunOf(child))
-	r.ok(r.packing("P1", state.RunOf(child), state.RunOf(root)))
+	rows := r.rowsToPack(state.RunOf(root), state.RunOf(child))
+	r.ok(r.packRequest("P1", state.RunOf(child), state.RunOf(root)))
 	if r.packed(state.RunOf(root)) != "P1" || r.packed(state.RunOf(child)) != "P1" {
 		t.Error("two runs that need each other only were not packed")
 	}
 	one := func(run string) UnpackedRun {
 		return UnpackedRun{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}
 	}
-	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root))}}) // its link would lead nowhere
+	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root))}}) // its link would dangle
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root)), one(state.RunOf(child))}})
 	if r.store.View().Pack("P1") != nil {
 		t.Error("an empty pack stays")
@@ -141,8 +141,8 @@ func TestALargeRunIsErasedBitByBit(t *testing.T) {
 	}
 	r.ok(valueOf("S1", root, "2"))
 	run := state.RunOf(root)
-	rows := r.written(run)[run]
-	r.ok(r.packing("P1", run))
+	rows := r.rowsToPack(run)[run]
+	r.ok(r.packRequest("P1", run))
 	if left := rowsOf(r.store.View(), run); left == 0 || r.store.View().Run(run) != nil || !r.last.More {
 		t.Fatalf("%d of %d rows are left", left, len(rows))
 	}
@@ -158,7 +158,7 @@ func TestALargeRunIsErasedBitByBit(t *testing.T) {
 	rest := all
 	rest.Rows = rows[101:]
 	r.refused(CodeBusy, &UnpackRuns{Runs: []UnpackedRun{rest}})
-	r.ok(&EraseLeftovers{}) // another leader comes
+	r.ok(&EraseLeftovers{}) // a new leader takes over
 	r.drain()
 	if left := rowsOf(r.store.View(), run); left != 0 {
 		t.Fatalf("%d rows of a run that is packed are left", left)
@@ -166,7 +166,7 @@ func TestALargeRunIsErasedBitByBit(t *testing.T) {
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{part}})
 	rest.Rows = rows[100:]
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{rest}})
-	if diff := cmp.Diff(rows, r.written(run)[run], encoded); diff != "" || r.store.View().Sweep(eraseSweepID(run)) != nil {
+	if diff := cmp.Diff(rows, r.rowsToPack(run)[run], encoded); diff != "" || r.store.View().Sweep(eraseSweepID(run)) != nil {
 		t.Errorf("it came back changed: %s", diff)
 	}
 }
@@ -182,7 +182,7 @@ func TestPackedValuesStandIn(t *testing.T) {
 	first := r.ok(q).ExecutionID
 	r.ok(valueOf("S1", first, "7"))
 	r.ok(valueOf("S1", source, "8"))
-	pack, e := r.packing("P1", state.RunOf(source)), r.execution(first)
+	pack, e := r.packRequest("P1", state.RunOf(source)), r.execution(first)
 	kept := KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}
 	pack.Runs[0].Kept = []KeptValue{kept}
 	r.ok(pack)
@@ -206,7 +206,7 @@ func TestPackedValuesStandIn(t *testing.T) {
 	}
 }
 
-// A kept value with a stream is used as long as the items are there.
+// A kept value that contains a stream is reused only while the stream's items exist.
 func TestKeptStreamsNeedTheirRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -217,7 +217,7 @@ func TestKeptStreamsNeedTheirRun(t *testing.T) {
 	first := r.ok(q).ExecutionID
 	r.ok(valueOf("S1", first, `{"type": "stream", "id": "R:2_0"}`))
 	r.ok(valueOf("S1", source, "8"))
-	pack, e := r.packing("P1", state.RunOf(source)), r.execution(first)
+	pack, e := r.packRequest("P1", state.RunOf(source)), r.execution(first)
 	pack.Runs[0].Kept = []KeptValue{{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}}
 	r.ok(pack)
 	if hit := r.cached(root, 1, cached, "1"); r.result(hit) != "cached" {
@@ -251,13 +251,13 @@ func TestOnlyValuesThatMayBeUsedAreKept(t *testing.T) {
 		want               string
 	}{
 		{10, 20, "0"},
-		{5, 15, "0"},      // made and completed before
-		{8, 30, "0 2"},    // made before, completed later: for a lesser age
-		{12, 25, "3 2"},   // takes the place of the first
-		{40, 50, "4"},     // of all
+		{5, 15, "0"},      // created and completed earlier
+		{8, 30, "0 2"},    // created earlier, completed later: for a lower max age
+		{12, 25, "3 2"},   // replaces the first
+		{40, 50, "4"},     // replaces all
 		{41, 45, "5 4"},   // newer
-		{41, 60, "6"},     // of all
-		{30, 60, "6"},     // as late, made before
+		{41, 60, "6"},     // replaces all
+		{30, 60, "6"},     // same completion time, created earlier
 		{100, 100, "8"},   //
 		{100, 100, "8"},   // the same
 		{101, 90, "10 8"}, //
@@ -282,8 +282,8 @@ func TestForgottenRunsAndMergedPacks(t *testing.T) {
 	for range 4 {
 		runs = append(runs, r.finished())
 	}
-	r.ok(r.packing("P1", runs[0], runs[1]))
-	r.ok(r.packing("P2", runs[2], runs[3]))
+	r.ok(r.packRequest("P1", runs[0], runs[1]))
+	r.ok(r.packRequest("P2", runs[2], runs[3]))
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{runs[0], "Rnone", runs[2]}})
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{runs[0]}})
 	p := r.store.View().Pack("P1")
@@ -315,7 +315,7 @@ func TestARepeatedSubmissionKnowsAPackedRun(t *testing.T) {
 	q := submitRun(w, r.now)
 	root := r.ok(q).ExecutionID
 	r.ok(valueOf("S1", root, "1"))
-	r.ok(r.packing("P1", state.RunOf(root)))
+	r.ok(r.packRequest("P1", state.RunOf(root)))
 	r.refused(CodePacked, q)
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(root)}})
 	if answer := r.ok(q); answer.RunID != state.RunOf(root) {

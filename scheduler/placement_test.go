@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// assigned returns what the latest step gave away, as "session execution".
+// assigned returns the assignments of the latest step, as "session execution".
 func (r *rig) assigned() (out []string) {
 	for _, e := range r.last.Events {
 		if e.Kind == EventAssigned {
@@ -18,14 +18,14 @@ func (r *rig) assigned() (out []string) {
 	return out
 }
 
-// occupy says how many slots and live roots an agent has in use.
+// occupy sets an agent's number of used slots and live roots.
 func (r *rig) occupy(session string, running, roots int) {
 	s := r.soft.Sessions[session]
 	s.Running, s.Roots = running, roots
 	r.soft.Sessions[session] = s
 }
 
-// A caller that waits gives its slot back, so one slot runs any depth.
+// A waiting caller releases its slot, so a single slot can run a recursion of any depth.
 func TestOneSlotRunsARecursion50Deep(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -135,9 +135,9 @@ func TestLeastLoadedFirst(t *testing.T) {
 	r.session("S1", 2)
 	r.session("S2", 8)
 	r.session("S3", 4)
-	r.occupy("S1", 1, 0) // a half
-	r.occupy("S2", 3, 0) // three eighths
-	r.occupy("S3", 2, 0) // a half
+	r.occupy("S1", 1, 0) // load 1/2
+	r.occupy("S2", 3, 0) // load 3/8
+	r.occupy("S3", 2, 0) // load 1/2
 	var batch []Request
 	for range 9 {
 		batch = append(batch, submitRun(w, r.now))
@@ -218,8 +218,8 @@ func (r *rig) serveOnly(c state.Class) {
 	r.soft.Sessions["S1"] = SoftSession{Serves: map[state.Class]bool{c: true}}
 }
 
-// Rules 2.2: work is proportional to what is placed, not to what waits: a class that no agent
-// serves costs one seek, and of a class that is served only the head is read.
+// Rules 2.2: the cost is proportional to the number of executions placed, not to the backlog. A
+// class that no agent serves costs one seek, and only the head of a served class is read.
 func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it counts allocations
 	step := func(backlog int) float64 {
 		r := newRig(t)
@@ -273,7 +273,7 @@ func TestPlacementOfMuchIsSpreadOverBatches(t *testing.T) {
 	}
 }
 
-// Runs start by priority and time, and in turn between workflows.
+// Runs start in order of priority and time, round-robin between workflows.
 func TestPriorities(t *testing.T) {
 	t.Parallel()
 	const minute = 60_000
@@ -284,7 +284,7 @@ func TestPriorities(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		runs []run
-		want string // the order, as places in runs
+		want string // start order, as indexes into runs
 	}{
 		"the oldest first":                   {[]run{{"flow", 5, 0}, {"flow", 5, 1}, {"flow", 5, 2}}, "012"},
 		"by priority":                        {[]run{{"flow", 0, 0}, {"flow", 5, 1}, {"flow", 9, 2}}, "210"},
@@ -329,7 +329,7 @@ func TestPriorities(t *testing.T) {
 	r.refused(CodeBadRequest, q)
 }
 
-// A new run lets the calls of others go first, but not forever, nor if its priority is higher.
+// A new run yields to the calls of other runs, but not forever, and not if its priority is higher.
 func TestManyCallsDoNotKeepOutANewRun(t *testing.T) {
 	t.Parallel()
 	for priority, want := range map[int]int{state.NormalPriority: state.NewRunsWait / 10_000, state.NormalPriority + 1: 0} {
@@ -357,8 +357,8 @@ func TestManyCallsDoNotKeepOutANewRun(t *testing.T) {
 	}
 }
 
-// The priority of a run is that of its submission or schedule, otherwise that of its workflow. What
-// it calls has the same.
+// A run takes its priority from its submission or schedule, or else from its workflow. Its calls
+// inherit that priority.
 func TestWherePrioritiesComeFrom(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -31,8 +31,8 @@ func TestParseRate(t *testing.T) {
 	}
 }
 
-// After any starts, another one is allowed as soon as the rate has room and never before, within a
-// hundredth of the period.
+// After any sequence of starts, the next one is allowed as soon as the rate limit permits, to
+// within a hundredth of the period, and never earlier.
 func TestRatesLookBackOnePeriod(t *testing.T) {
 	t.Parallel()
 	r := &state.Rate{Count: 3, Period: 1000}
@@ -68,7 +68,7 @@ func TestRates(t *testing.T) {
 	for name, c := range map[string]struct {
 		limits    []state.DeclaredLimit
 		arguments []int
-		want      []int // at once
+		want      []int // immediately
 		later     []int // after a minute
 	}{
 		"of the target":       {[]state.DeclaredLimit{rated("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
@@ -83,7 +83,7 @@ func TestRates(t *testing.T) {
 			root := r.limited(9, c.limits...)
 			began := r.now
 			ids := r.calls(root, 1, c.arguments...)
-			if diff := cmp.Diff(c.want, r.begun(ids)); diff != "" {
+			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error("at once:", diff)
 			}
 			if len(c.want) == len(ids) || name == "with a number" {
@@ -95,19 +95,20 @@ func TestRates(t *testing.T) {
 			}
 			r.now = began + 59_000
 			r.step()
-			if diff := cmp.Diff(c.want, r.begun(ids)); diff != "" {
+			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error("after less than a minute:", diff)
 			}
 			r.now = began + 61_000
 			r.step()
-			if diff := cmp.Diff(c.later, r.begun(ids)); diff != "" {
+			if diff := cmp.Diff(c.later, r.assignedIndexes(ids)); diff != "" {
 				t.Error("after a minute:", diff)
 			}
 		})
 	}
 }
 
-// A person's rate holds instead of that in the code, at once, and leaves the number as it is.
+// A rate set by a user immediately overrides the rate in the code, and leaves the concurrency limit
+// unchanged.
 func TestSetRate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -127,7 +128,7 @@ func TestSetRate(t *testing.T) {
 			c.change.Workspace, c.change.Name = w, "api"
 			r.ok(&c.change)
 		}
-		if got := len(r.begun(ids)); got != c.want {
+		if got := len(r.assignedIndexes(ids)); got != c.want {
 			t.Errorf("%d have begun after %+v, want %d", got, c.change, c.want)
 		}
 	}
@@ -135,7 +136,7 @@ func TestSetRate(t *testing.T) {
 	r.refused(CodeBadRequest, &SetLimit{Workspace: w, Name: "api", Rate: &state.Rate{Count: 1, Period: 1}})
 }
 
-// Nothing is left of starts to which no rate looks back.
+// Starts that are outside the window of every rate limit are deleted.
 func TestStartsAreForgotten(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A writer ends when nothing can come to read its stream any more.
+// A writer ends when its stream can have no more readers.
 func TestReadersOf(t *testing.T) {
 	t.Parallel()
 	const other = `{"type":"stream","id":"Rother:2_0"}`
@@ -23,24 +23,24 @@ func TestReadersOf(t *testing.T) {
 		"the run has failed": {func(r *rig, root, _ string) {
 			r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		}, ReadersNone},
-		"another call has it": {func(r *rig, root, handle string) { r.passed(root, handle); r.ok(valueOf("S1", root, "1")) }, ReadersTasks},
+		"another call has it": {func(r *rig, root, handle string) { r.callWithArgument(root, handle); r.ok(valueOf("S1", root, "1")) }, ReadersTasks},
 		"another call has another": {func(r *rig, root, _ string) {
-			r.passed(root, other)
+			r.callWithArgument(root, other)
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersNone},
 		"another call had it": {func(r *rig, root, handle string) {
-			r.ok(valueOf("S1", r.passed(root, handle), "1"))
+			r.ok(valueOf("S1", r.callWithArgument(root, handle), "1"))
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersNone},
 		"another call makes a stream of it": {func(r *rig, root, handle string) {
-			next := r.passed(root, handle)
-			r.opened("S1", next, 0)
+			next := r.callWithArgument(root, handle)
+			r.openStreams("S1", next, 0)
 			r.ok(valueOf("S1", next, other))
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersTasks},
 		"another call has the call": {func(r *rig, root, _ string) {
 			q := call("S1", root, 2)
-			q.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: state.KindExecution, ID: r.callOne(root)}}}}
+			q.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: state.KindExecution, ID: r.firstChild(root)}}}}
 			r.ok(q)
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersTasks},
@@ -50,7 +50,7 @@ func TestReadersOf(t *testing.T) {
 			r := newRig(t)
 			root := r.running()
 			task := r.ok(call("S1", root, 1)).ExecutionID
-			handle := `{"type":"stream","id":"` + r.opened("S1", task, 0)[0] + `"}`
+			handle := `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`
 			r.ok(valueOf("S1", task, handle))
 			test.then(r, root, handle)
 			if got := ReadersOf(r.store.View(), r.execution(task)); got != test.want {
@@ -60,8 +60,7 @@ func TestReadersOf(t *testing.T) {
 	}
 }
 
-// What a called workflow has not returned is out of the reach of its caller, which may run for
-// years.
+// A caller, which may run for years, cannot read a stream that the called workflow did not return.
 func TestReadersBeyondACalledWorkflow(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[string]Readers{"1": ReadersNone, "": ReadersTasks} {
@@ -69,7 +68,7 @@ func TestReadersBeyondACalledWorkflow(t *testing.T) {
 		root := r.root(r.ok(workflowCall(r.running(), 1)).ExecutionID)
 		r.step()
 		task := r.ok(call("S1", root, 1)).ExecutionID
-		handle := `{"type":"stream","id":"` + r.opened("S1", task, 0)[0] + `"}`
+		handle := `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`
 		r.ok(valueOf("S1", task, handle))
 		if result == "" {
 			result = handle
@@ -81,15 +80,15 @@ func TestReadersBeyondACalledWorkflow(t *testing.T) {
 	}
 }
 
-// passed calls a task with an argument.
-func (r *rig) passed(parent, argument string) string {
+// callWithArgument calls a task with one argument.
+func (r *rig) callWithArgument(parent, argument string) string {
 	q := call("S1", parent, 2)
 	q.Arguments = []state.Value{{Data: []byte(argument)}}
 	return r.ok(q).ExecutionID
 }
 
-// callOne is the first call of an execution.
-func (r *rig) callOne(parent string) string {
+// firstChild returns the first call made by an execution.
+func (r *rig) firstChild(parent string) string {
 	id, _ := state.ParseExecutionID(parent)
 	for c := range r.store.View().Children(id) {
 		return c.ID().String() + ":1"

@@ -62,7 +62,7 @@ func TestSeeMember(t *testing.T) {
 	}
 }
 
-// A member that is away is so since the first word of it, and no longer once it is back.
+// A member is away from the first report of its absence until it returns.
 func TestMemberIsAway(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -82,7 +82,7 @@ func TestMemberIsAway(t *testing.T) {
 	}
 }
 
-// A node that is being removed keeps its sessions until it has gone, unless its machine is off.
+// A node that is being removed keeps its sessions until it has left, unless its machine is off.
 func TestRetireMember(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -107,10 +107,10 @@ func TestRetireMember(t *testing.T) {
 		t.Errorf("member is %+v, its session is in state %d", m, state9())
 	}
 	r.ok(&RemoveMember{ID: "N1"})
-	r.ok(&RetireMember{ID: "N1"}) // the answer to the removal was lost
+	r.ok(&RetireMember{ID: "N1"}) // the response to the removal was lost
 }
 
-// A removal can be taken back until the node has gone, also while the leader is about to let it go.
+// A removal can be undone until the node has left, even while the leader is about to release it.
 func TestKeepMember(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// recurring makes a recurrent call with a delay; it gives its first execution.
+// recurring makes a recurrent call with a delay, and returns its first execution.
 func (r *rig) recurring(parent string, number, delay int64) string {
 	r.Helper()
 	c := call("S1", parent, number)
@@ -26,7 +26,7 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 	for range 5 {
 		r.now += 50
 		r.step()
-		r.now += 7 // that it runs
+		r.now += 7 // its running time
 		r.ok(valueOf("S1", id, "null"))
 		e, following := r.execution(id), r.execution(next(id, 1))
 		if e.Result.Type != state.ResultRecurred || e.Result.Retry != following.Attempt || e.Result.Value != nil {
@@ -48,8 +48,8 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 	}
 }
 
-// Nothing can use the value of a recurrent call whose run has failed, and without an end it would
-// be called forever.
+// Nothing can use the value of a recurrent call whose run has failed, and the call would otherwise
+// recur forever.
 func TestARecurrenceEndsWithItsFailedRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -112,7 +112,7 @@ func TestWhatEndsARecurrence(t *testing.T) {
 	r.refused(CodeBadRequest, &ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultRecurred}})
 }
 
-// Cancelling any attempt ends it, whether the next one waits or runs.
+// Cancelling any attempt ends the recurrence, whether the next attempt is waiting or running.
 func TestCancellingEndsARecurrence(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []int64{0, 1_000} {
@@ -141,7 +141,7 @@ func TestCancellingEndsARecurrence(t *testing.T) {
 	}
 }
 
-// A failure is retried first; what recurs starts a new row of failures.
+// A failure is retried first; each recurrence resets the count of consecutive failures.
 func TestRetriesOfARecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -167,7 +167,7 @@ func TestRetriesOfARecurrence(t *testing.T) {
 	}
 }
 
-// A run may recur as a whole; a re-run by hand recurs too.
+// A whole run may recur, and so does a manual re-run.
 func TestARecurrentRoot(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

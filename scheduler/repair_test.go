@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// repair makes a request about the step of an execution, which hands in a result unless that is "".
+// repair returns a request to repair an execution's step. The request provides result, unless that
+// is "".
 func (r *rig) repair(execution, result string) *RepairStep {
 	r.now++
 	e := r.execution(execution)
@@ -18,7 +19,7 @@ func (r *rig) repair(execution, result string) *RepairStep {
 	return q
 }
 
-// fails ends executions with an error, the innermost first.
+// fails ends executions with an error, innermost first.
 func (r *rig) fails(executions ...string) {
 	for _, e := range executions {
 		r.ok(failed("S1", e, state.ResultError))
@@ -172,7 +173,7 @@ func TestACallerGetsTheFailureOfARepairThatEndedBeforeItAsked(t *testing.T) {
 				}
 				r.fails(root)
 			}
-			e := r.execution(r.ok(r.repair(bad, "")).ExecutionID) // the code was mended
+			e := r.execution(r.ok(r.repair(bad, "")).ExecutionID) // the code was fixed
 			if got := r.execution(r.called(e.ID().String(), 1, "2", 0)); got.Attempt != 1 || got.Result != nil || e.Repair == nil {
 				t.Errorf("%+v has got %+v", e, got)
 			}

@@ -30,7 +30,7 @@ func TestReplanCorrectsStoredDueTimes(t *testing.T) {
 			}
 			return parsed.UnixMilli()
 		}
-		r, w := scheduling(t, state.Plan{Cron: "@yearly"})
+		r, w := newScheduleRig(t, state.Plan{Cron: "@yearly"})
 		r.ok(&SetCalendar{Name: "bank", Country: new("SE")})
 		r.ok(&storeDue{w, c.plan, at(c.due), c.local})
 		r.now, r.replan = at(c.now), true
@@ -41,7 +41,7 @@ func TestReplanCorrectsStoredDueTimes(t *testing.T) {
 	}
 }
 
-// storeDue writes a due time as a node with other rules would have.
+// storeDue writes a due time as a node with different time zone rules would.
 type storeDue struct {
 	workspace string
 	plan      state.Plan

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestSessionOf: agents make every request with a session but the one that opens it, which a relay
-// never passes on as a request.
+// Agents make every request that has a session, except the one that opens it, which a relay never
+// forwards as a request.
 func TestSessionOf(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds {

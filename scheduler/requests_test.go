@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write golden files anew")
 
-// samples holds one request of each kind with every field set.
+// samples returns one request of each kind with every field set.
 func samples() []Request {
 	used := &state.Usage{CPU: 1, Memory: 2}
 	group, retry, limit, age := 3, true, 4, int64(5)
@@ -165,7 +165,7 @@ func TestEveryKindOfRequestSurvivesTheWire(t *testing.T) {
 	}
 }
 
-// Requests travel between nodes of different versions: what was once written must stay readable.
+// Requests are sent between nodes of different versions, so old encodings must stay readable.
 func TestGoldenRequests(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join("testdata", "requests.golden")
@@ -241,7 +241,7 @@ func FuzzDecodeRequest(f *testing.F) {
 		if diff := cmp.Diff(r, back, encoded); diff != "" {
 			t.Error(diff)
 		}
-		// Whatever it asks for, the decision is made or refused, never a bug.
+		// Any request is either decided or refused; none may trigger a bug.
 		store := state.New()
 		Step(store.Scratch(), Input{Now: start, Random: newRig(t).ids, Requests: []Request{r}, Log: func(msg string, args ...any) {
 			t.Errorf("%s %v", msg, args)

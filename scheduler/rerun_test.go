@@ -54,7 +54,7 @@ func TestRerunCancelsWhatIsUnfinishedAndWaitsUntilItIsGone(t *testing.T) {
 	}
 	soft := r.soft.Sessions
 	r.soft.Sessions = map[string]SoftSession{}
-	r.session("S2", 8) // S1 is out of reach: it is unknown whether the process is gone
+	r.session("S2", 8) // S1 is unreachable, so its process may still be alive
 	if placed() {
 		t.Fatal("placed while nobody knows of the earlier attempt")
 	}

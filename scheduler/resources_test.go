@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// offering opens a session with resources, whose task needs some.
+// offering opens a session that offers resources and whose task needs the amounts in needs.
 func (r *rig) offering(session string, resources, needs state.Amounts) {
 	r.Helper()
 	w := r.workspace()
@@ -26,14 +26,14 @@ func amounts(t *testing.T, items ...string) state.Amounts {
 	return a
 }
 
-// No more of a resource is given away than there is, and GPUs are handed out by number.
+// Resources are never overallocated, and GPUs are assigned by index.
 func TestResources(t *testing.T) {
 	t.Parallel()
 	const half = state.One / 2
 	for name, c := range map[string]struct {
 		offers []string
 		needs  state.Amounts
-		want   [][]int // the GPUs of each of five calls that has begun
+		want   [][]int // GPUs of each of the five calls that has started
 	}{
 		"nothing is needed":      {nil, nil, [][]int{nil, nil, nil, nil, nil}},
 		"one of several":         {[]string{"gpu=3"}, state.Amounts{"gpu": state.One}, [][]int{{0}, {1}, {2}}},
@@ -74,7 +74,7 @@ func TestResources(t *testing.T) {
 	}
 }
 
-// Resources are in use until the process is gone, and a part of a GPU leaves whole ones free.
+// Resources stay in use until the process exits, and a fractional GPU leaves whole GPUs free.
 func TestResourcesComeBack(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -82,17 +82,17 @@ func TestResourcesComeBack(t *testing.T) {
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	ids := r.calls(root, 1, 1, 2)
 	r.ok(valueOf("S1", ids[0], "1"))
-	if got := r.begun(ids); len(got) != 1 {
+	if got := r.assignedIndexes(ids); len(got) != 1 {
 		t.Errorf("begun are %v although the process of the first lives", got)
 	}
 	r.soft.Holds = func(_, id string) bool { return id != ids[0] }
 	r.step()
-	if got := r.begun(ids); len(got) != 2 {
+	if got := r.assignedIndexes(ids); len(got) != 2 {
 		t.Errorf("begun are %v after the process of the first has ended", got)
 	}
-	// Another node takes what this one has no room for.
+	// Another node takes the work that does not fit on this one.
 	more := r.calls(root, 10, 3)
-	if len(r.begun(more)) != 0 {
+	if len(r.assignedIndexes(more)) != 0 {
 		t.Error("a third has begun on one GPU")
 	}
 	r.offering("S2", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})

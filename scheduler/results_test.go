@@ -17,7 +17,7 @@ func TestTheFirstResultWins(t *testing.T) {
 		t.Error(diff)
 	}
 	r.now += 5
-	r.ok(valueOf("S1", root, "2")) // accepted silently: the agent may forget it
+	r.ok(valueOf("S1", root, "2")) // accepted silently, so the agent can discard it
 	r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError}})
 	if len(r.last.Events) != 0 {
 		t.Errorf("a second result told %v", r.events())

@@ -16,7 +16,7 @@ func limited(n int, backoff ...int64) *state.Retries {
 	return r
 }
 
-// retried makes a call with retries; it gives its first execution.
+// retried makes a call with retries, and returns its first execution.
 func (r *rig) retried(parent string, number int64, retries *state.Retries) string {
 	r.Helper()
 	c := call("S1", parent, number)
@@ -32,7 +32,7 @@ func failed(session, execution string, kind state.ResultType) *ReportResult {
 	return &ReportResult{Session: session, Execution: execution, Result: result}
 }
 
-// next returns the attempt after an execution.
+// next returns the ID of the attempt that comes by attempts after id.
 func next(id string, by int) string {
 	e, _ := state.ParseExecutionID(id)
 	e.Attempt += by
@@ -94,7 +94,7 @@ func TestWhichEndsAreRetried(t *testing.T) {
 		r := newRig(t)
 		id := r.retried(r.running(), 1, limited(1))
 		c.report.Session, c.report.Execution = "S1", id
-		c.report.Result.Retry = 7 // not for an agent to say
+		c.report.Result.Retry = 7 // an agent may not set this
 		r.now += 10
 		r.ok(c.report)
 		want := 0
@@ -146,7 +146,8 @@ func TestUnlimitedRetriesNeverEndAndStayWithinTheirBounds(t *testing.T) {
 	}
 }
 
-// The count is of failures in a row before the present one, whatever made the attempts.
+// The retry count is the number of consecutive failures before the current one, however the
+// attempts were created.
 func TestRerunsAndRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -206,7 +207,7 @@ func TestARetryGoesToAnotherNodeFirst(t *testing.T) {
 	if e := r.execution(next(id, 1)); e.Session != "S2" {
 		t.Errorf("the retry went to %s", e.Session)
 	}
-	r.occupy("S1", 7, 1) // busy, but another
+	r.occupy("S1", 7, 1) // busy, but a different node
 	r.ok(failed("S2", next(id, 1), state.ResultError))
 	if e := r.execution(next(id, 2)); e.Session != "S1" {
 		t.Errorf("the second retry went to %s", e.Session)

@@ -18,19 +18,19 @@ type rig struct {
 	ids    *mrand.Rand
 	now    int64
 	soft   Soft
-	// last is what the latest step gave, entry its size in bytes.
+	// last is the output of the latest step, and entry is the size of its log entry in bytes.
 	last  Output
 	entry int
 }
 
-// start is where the log time of every rig begins.
+// start is the initial log time of every rig.
 const start = 1_700_000_000_000
 
 func newRig(t *testing.T) *rig {
 	return &rig{T: t, store: state.New(), ids: mrand.New(mrand.NewPCG(1, 1)), now: start, soft: Soft{Sessions: map[string]SoftSession{}}}
 }
 
-// step decides and commits one batch and gives the replies.
+// step decides and commits one batch, and returns the replies.
 func (r *rig) step(requests ...Request) []Reply {
 	r.Helper()
 	scratch := r.store.Scratch()
@@ -70,7 +70,7 @@ func (r *rig) refused(code string, request Request) {
 	}
 }
 
-// workspace makes one.
+// workspace ensures that workspace p/w exists, and returns its ID.
 func (r *rig) workspace() string {
 	r.Helper()
 	return r.ok(&CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
@@ -84,7 +84,8 @@ func submitRun(workspace string, now int64) *SubmitRun {
 	return &SubmitRun{RequestID: ulidAt(now), Workspace: workspace, Module: "m", Target: "flow"}
 }
 
-// session opens one that serves everything in use and makes it ready with the given free slots.
+// session opens a session that serves all targets in use, and marks it ready with the given number
+// of free slots.
 func (r *rig) session(id string, slots int) {
 	r.Helper()
 	answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: slots})
@@ -99,7 +100,7 @@ func (r *rig) ready(id, workspace string) {
 	r.soft.Sessions[id] = SoftSession{Serves: serves}
 }
 
-// running opens session S1 and starts a run on it; it gives the root execution.
+// running opens session S1, starts a run on it, and returns the root execution.
 func (r *rig) running() string {
 	r.Helper()
 	w := r.workspace()
@@ -111,7 +112,7 @@ func (r *rig) running() string {
 	return root
 }
 
-// calls of a running execution.
+// call returns a request by which a running execution calls a task.
 func call(session, parent string, number int64) *SubmitStep {
 	return &SubmitStep{Session: session, Parent: parent, Number: number, Module: "m", Target: "task", Type: state.TypeTask}
 }
@@ -131,7 +132,7 @@ func (r *rig) execution(id string) *state.Execution {
 	return e
 }
 
-// result is how an execution ended, "none" before.
+// result returns how an execution ended, or "none" if it has not.
 func (r *rig) result(id string) string {
 	r.Helper()
 	e := r.execution(id)
@@ -141,7 +142,7 @@ func (r *rig) result(id string) string {
 	return e.Result.Type.String()
 }
 
-// drain steps until there is nothing more to do at once.
+// drain steps until no immediate work is left.
 func (r *rig) drain() {
 	r.Helper()
 	for range 100 {
@@ -153,7 +154,7 @@ func (r *rig) drain() {
 	r.Fatal("there is always more to do")
 }
 
-// events of the latest step, as text.
+// events returns the events of the latest step as strings.
 func (r *rig) events() (out []string) {
 	names := map[EventKind]string{EventAssigned: "assigned", EventFinished: "finished", EventAbort: "abort", EventSessionLost: "lost"}
 	for _, e := range r.last.Events {

@@ -39,9 +39,9 @@ func TestSubmitRunRepeats(t *testing.T) {
 		later    int64 // after the first submission
 		sameID   bool
 		key      string
-		otherKey string // of the second
-		target   string // of the second
-		same     bool   // run
+		otherKey string // of the second submission
+		target   string // of the second submission
+		same     bool   // both yield the same run
 		code     string
 	}{
 		"same id at once":                     {sameID: true, same: true},
@@ -65,7 +65,7 @@ func TestSubmitRunRepeats(t *testing.T) {
 			first.IdempotencyKey = c.key
 			a := r.ok(first)
 			r.now += c.later
-			r.step() // what has expired is forgotten
+			r.step() // deletes expired records
 			second := submitRun(first.Workspace, r.now)
 			second.IdempotencyKey = c.otherKey
 			if c.sameID {

@@ -9,19 +9,19 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// simSchedule is a schedule in a random history, with books of its own.
+// simSchedule is a schedule in a random history, with its own model of the expected state.
 type simSchedule struct {
 	*rig
 	workspace, name string
 	begin           int64 // its first due time
 	seen            state.Outcome
 	outcomes        map[int64]string // by due time
-	runs            []string         // that were alive when it was last looked
+	runs            []string         // runs that were alive at the last check
 	held            map[string]bool  // executions whose processes are alive
 }
 
 // Whatever happens, each due time has exactly one outcome: a run, or a reason why there is none.
-// And no run starts beside another one unless the schedule allows that.
+// Runs do not overlap unless the schedule allows it.
 func TestScheduleHistories(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {
@@ -48,7 +48,7 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 			held[e.ID().String()] = true
 		}
 		for _, s := range all {
-			s.look()
+			s.recordOutcomes()
 		}
 	}
 	for range 60 {
@@ -81,7 +81,7 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 		}
 	}
 	for _, s := range all {
-		s.complete()
+		s.checkComplete()
 	}
 }
 
@@ -99,8 +99,8 @@ func (s *simSchedule) end(gone bool) {
 	s.step()
 }
 
-// look takes over the outcomes that are new.
-func (s *simSchedule) look() {
+// recordOutcomes records the schedule's new outcomes.
+func (s *simSchedule) recordOutcomes() {
 	s.Helper()
 	row := s.store.View().Schedule(s.workspace, s.name)
 	from := slices.Index(row.Past, s.seen) + 1
@@ -120,13 +120,13 @@ func (s *simSchedule) look() {
 			s.outcomes[at] = o.Run + o.Skipped
 		}
 		if o.Run != "" && row.Plan.Overlap != state.OverlapAllow {
-			s.alone(row, o.Run)
+			s.checkNoOverlap(row, o.Run)
 		}
 	}
 }
 
-// alone checks that nothing of the other runs was alive when a run started.
-func (s *simSchedule) alone(row *state.Schedule, run string) {
+// checkNoOverlap checks that no part of another run was alive when run started.
+func (s *simSchedule) checkNoOverlap(row *state.Schedule, run string) {
 	s.Helper()
 	s.runs = slices.DeleteFunc(s.runs, func(other string) bool { return !s.held[other+":1:1"] && s.result(other+":1:1") != "none" })
 	if len(s.runs) > 0 {
@@ -135,8 +135,8 @@ func (s *simSchedule) alone(row *state.Schedule, run string) {
 	s.runs = append(s.runs, run)
 }
 
-// complete checks that no due time was forgotten, and that there are no other runs.
-func (s *simSchedule) complete() {
+// checkComplete checks that every due time has an outcome, and that there are no other runs.
+func (s *simSchedule) checkComplete() {
 	row := s.store.View().Schedule(s.workspace, s.name)
 	table, err := timetable(row.Plan, nil)
 	if err != nil {

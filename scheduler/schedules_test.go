@@ -11,9 +11,9 @@ import (
 
 const minute = 60 * 1000
 
-// scheduling is a rig with a schedule named s in a workspace with one agent; its log time begins at
-// 12:00 UTC.
-func scheduling(t *testing.T, plan state.Plan) (*rig, string) {
+// newScheduleRig returns a rig with a schedule named s in a workspace with one agent. Its log time
+// starts at 12:00 UTC.
+func newScheduleRig(t *testing.T, plan state.Plan) (*rig, string) {
 	r := newRig(t)
 	r.now = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC).UnixMilli()
 	w := r.workspace()
@@ -23,7 +23,7 @@ func scheduling(t *testing.T, plan state.Plan) (*rig, string) {
 	return r, w
 }
 
-// at goes to a time of the day, or of a later one, and decides what is due.
+// at advances to a time of day, on this or a later day, and decides what is due.
 func (r *rig) at(clock string) {
 	r.Helper()
 	day, clock, found := strings.Cut(clock, " ")
@@ -38,7 +38,7 @@ func (r *rig) at(clock string) {
 	r.drain()
 }
 
-// past are the outcomes of the schedule's due times.
+// past returns the outcomes of the schedule's due times.
 func (r *rig) past(workspace string) string {
 	var out []string
 	clock := func(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04") }
@@ -65,7 +65,7 @@ func (r *rig) past(workspace string) string {
 	return strings.Join(out, ", ")
 }
 
-// latest is the root of the run that the schedule has started last.
+// latest returns the root of the schedule's most recent run.
 func (r *rig) latest(workspace string) string {
 	r.Helper()
 	runs := r.store.View().Schedule(workspace, "s").Runs
@@ -84,7 +84,7 @@ func (r *rig) want(workspace, past string) {
 
 func TestADueTimeStartsARun(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.at("12:09:59")
 	r.want(w, "")
 	r.at("12:10:00")
@@ -96,12 +96,12 @@ func TestADueTimeStartsARun(t *testing.T) {
 	r.want(w, "12:10 run, 12:20 run")
 }
 
-// Where runs overlap all the time, one that was missed must not wait until none is left.
+// If runs always overlap, a missed run must not wait until none is running.
 func TestAMissedRunStartsBesideOthersIfTheyMayOverlap(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *", Overlap: state.OverlapAllow, CatchUp: hour})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: state.OverlapAllow, CatchUp: hour})
 	r.at("12:10:00")
-	r.at("12:25:00") // the mesh was down at 12:20, and the first run still runs
+	r.at("12:25:00") // the mesh was down at 12:20, and the first run is still running
 	r.drain()
 	r.want(w, "12:10 run, 12:20 run")
 }
@@ -116,7 +116,7 @@ func TestOverlap(t *testing.T) {
 	} {
 		t.Run(overlap, func(t *testing.T) {
 			t.Parallel()
-			r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *", Overlap: overlap})
+			r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: overlap})
 			r.at("12:10:00")
 			first := r.latest(w)
 			held := map[string]bool{first: true}
@@ -144,11 +144,11 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-// After a power cut, it takes a moment until it is sure that nothing of the run before is alive. As
-// that was completed, the next one waits for this, and is not skipped.
+// After a power cut, it takes a moment to confirm that no process of the previous run is alive.
+// Since that run had completed, the next one waits for the confirmation instead of being skipped.
 func TestARunAfterAPowerCut(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.at("12:10:00")
 	r.ok(valueOf("S1", r.latest(w), "1"))
 	silence := int64(0)
@@ -177,18 +177,18 @@ func TestCatchUp(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			r, w := scheduling(t, state.Plan{Cron: c.cron, CatchUp: c.catchUp})
+			r, w := newScheduleRig(t, state.Plan{Cron: c.cron, CatchUp: c.catchUp})
 			r.at(c.until)
 			r.want(w, c.want)
 		})
 	}
 }
 
-// After an outage of a week the runs for each minute come one after the other, and none is
-// forgotten.
+// After a week-long outage, the runs for each missed due time start one after another, and none is
+// lost.
 func TestCatchingUpWithEachOfMany(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/5 * * * *", CatchUp: state.CatchUpAll})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/5 * * * *", CatchUp: state.CatchUpAll})
 	r.at("2 12:00:00")
 	for n := 1; n <= 24*12; n++ {
 		root := r.latest(w)
@@ -206,7 +206,7 @@ func TestCatchingUpWithEachOfMany(t *testing.T) {
 
 func TestPauseSchedule(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "0 * * * *", CatchUp: 6 * hour})
+	r, w := newScheduleRig(t, state.Plan{Cron: "0 * * * *", CatchUp: 6 * hour})
 	pause := &PauseSchedule{Workspace: w, Name: "s"}
 	r.ok(pause)
 	r.at("14:30:00")
@@ -218,10 +218,10 @@ func TestPauseSchedule(t *testing.T) {
 	r.want(w, "13:00-15:00 paused, 15:00 run")
 }
 
-// Nothing starts while the whole mesh is paused, or while there is no room on the disks.
+// Nothing starts while the whole mesh is paused, or while the disks are full.
 func TestNoScheduledRunsInAPausedMesh(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "0 * * * *", CatchUp: hour})
+	r, w := newScheduleRig(t, state.Plan{Cron: "0 * * * *", CatchUp: hour})
 	r.ok(&PutSetting{Name: state.SettingPaused, Value: 1})
 	r.at("13:00:00")
 	r.want(w, "")
@@ -232,14 +232,14 @@ func TestNoScheduledRunsInAPausedMesh(t *testing.T) {
 
 func TestChangingAScheduleFiresNoPastTime(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "0 18 * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "0 18 * * *"})
 	r.at("14:30:00")
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "0 14 * * *"}, Given: []string{"Cron"}})
 	r.at("23:59:00")
 	r.want(w, "")
 	r.at("2 14:00:00")
 	r.want(w, "14:00 run")
-	// Another overlap leaves what is due as it is.
+	// Changing the overlap policy does not affect what is due.
 	r.now += 24 * hour
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Overlap: "allow"}, Given: []string{"Overlap"}})
 	r.want(w, "14:00 run, 14:00 run")
@@ -247,7 +247,7 @@ func TestChangingAScheduleFiresNoPastTime(t *testing.T) {
 
 func TestScheduleRequests(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "0 18 * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "0 18 * * *"})
 	run := &RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"}
 	first := r.ok(run)
 	if again := r.ok(run); first.RunID == "" || again != first {
@@ -270,7 +270,7 @@ func TestScheduleRequests(t *testing.T) {
 
 func TestSubmitAt(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "0 18 * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "0 18 * * *"})
 	submit := submitRun(w, r.now)
 	submit.At = r.now + hour
 	root := r.ok(submit).ExecutionID
@@ -284,7 +284,7 @@ func TestSubmitAt(t *testing.T) {
 	}
 }
 
-// module registers what a node has of module m: its version and the schedule of its workflow flow.
+// module registers a node's copy of module m: its version and the schedule of its workflow flow.
 func (r *rig) module(session, version, cron string) {
 	r.Helper()
 	flow := WorkflowDefinition{Name: "flow", Definition: []byte(fmt.Sprintf(`{"instruction":%q}`, version))}
@@ -321,7 +321,7 @@ func TestTheNewestVersionSetsTheSchedules(t *testing.T) {
 	want("0 3 * * *")
 	r.module("S2", "2", "0 3 * * *")
 	want("0 3 * * *")
-	r.module("S1", "1", "0 2 * * *") // back
+	r.module("S1", "1", "0 2 * * *") // rollback
 	want("0 2 * * *")
 	r.module("S2", "2", "0 3 * * *")
 	want("0 2 * * *")
@@ -355,7 +355,7 @@ func TestWorkersThatRestartBringBackNoSchedules(t *testing.T) {
 	register("worker-a", "0 2 * * *", "0 2 * * *")
 	register("worker-b", "0 3 * * *", "0 3 * * *")
 	register("worker-c", "0 2 * * *", "0 3 * * *") // it restarts with the old code
-	register("worker-b", "0 2 * * *", "0 2 * * *") // its code is changed back while it runs
+	register("worker-b", "0 2 * * *", "0 2 * * *") // its code is reverted while it runs
 	register("", "0 3 * * *", "0 3 * * *")
 	for i := range 2 * maxNodes {
 		register(fmt.Sprintf("worker-%d", i), "0 3 * * *", "0 3 * * *")
@@ -383,11 +383,11 @@ func TestDeclaredSchedulesBeginPausedWhereTheyCouldDoHarm(t *testing.T) {
 	}
 }
 
-// An expression that an earlier version took, but that means nothing, pauses its schedule. A person
-// sees why, and the others go on.
+// A meaningless expression that an earlier version accepted pauses its schedule. Users see the
+// reason, and other schedules continue.
 func TestAStoredExpressionThatIsRefused(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	old := *r.store.View().Schedule(w, "s")
 	old.Name, old.Plan.Cron = "old", "*/10 * * * fri-03"
 	scratch := r.store.Scratch()

@@ -10,17 +10,17 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// later are the formats of a version that does not exist yet: a kind of request, and a field of a
-// row.
-var later = state.Formats{
+// futureFormats are the formats of a version that does not exist yet: a request kind and a row
+// field.
+var futureFormats = state.Formats{
 	{Schema: 2, Release: "0.2.0", What: "pausing a workspace", Request: "pause_workspace"},
 	{Schema: 3, Release: "0.3.0", What: "tags of a run", Table: state.TableRuns, Field: "Requires"},
 }
 
-// TestIntroducedRequestsExist: a row that names no request would gate nothing.
+// A row that names a nonexistent request would gate nothing.
 func TestIntroducedRequestsExist(t *testing.T) {
 	t.Parallel()
-	for _, f := range slices.Concat(state.Introduced, later) {
+	for _, f := range slices.Concat(state.Introduced, futureFormats) {
 		found := f.Request == ""
 		for _, k := range kinds {
 			found = found || k.name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.empty()).Elem(), f.Field))
@@ -45,9 +45,9 @@ func hasField(of reflect.Type, path string) bool {
 	return true
 }
 
-func laterRig(t *testing.T) *rig {
+func newFutureFormatsRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.store = state.NewWith(later)
+	r.store = state.NewWith(futureFormats)
 	return r
 }
 
@@ -58,11 +58,11 @@ func (r *rig) schema(want int) {
 	}
 }
 
-// TestNewFeatureWaitsForEveryNode: also for one that is away, because it would stop when it
-// returns; not for one that was removed.
+// A new feature also waits for a node that is away, because that node would stop when it returns.
+// It does not wait for a removed node.
 func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
-	r := laterRig(t)
+	r := newFutureFormatsRig(t)
 	w := r.workspace()
 	r.ok(&SeeMember{ID: "N1", Name: "a", Version: "0.3.0", Schema: 3})
 	r.ok(&SeeMember{ID: "N2", Name: "b", Version: "0.1.0", Schema: 1})
@@ -93,7 +93,7 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	tagged := submitRun(w, r.now)
 	tagged.Requires = state.Tags{"a": {"1"}}
 	r.refused(CodeUpgradeNeeded, tagged)
-	r.ok(submitRun(w, r.now)) // without tags it is as it was
+	r.ok(submitRun(w, r.now)) // unaffected without tags
 	r.schema(2)
 	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
 	r.ok(tagged)
@@ -105,10 +105,11 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	r.ok(worker)
 }
 
-// TestSchemaRisesAfterADay: without a use of what is new, as long as the mesh may still go back.
+// If no new feature is used, the schema is raised only after a day, during which the mesh can still
+// be downgraded.
 func TestSchemaRisesAfterADay(t *testing.T) {
 	t.Parallel()
-	r := laterRig(t)
+	r := newFutureFormatsRig(t)
 	due := func(want int) {
 		t.Helper()
 		if got := SchemaDue(r.store.View(), r.now); got != want {
@@ -125,7 +126,7 @@ func TestSchemaRisesAfterADay(t *testing.T) {
 	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 2})
 	r.now += schemaAfter - 1
 	due(0)
-	r.ok(&SeeMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not begin the day anew
+	r.ok(&SeeMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not restart the day
 	r.now++
 	due(2)
 	if got := r.store.View().SchemaRelease(); got != "0.2.0" {

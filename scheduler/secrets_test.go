@@ -2,14 +2,13 @@ package scheduler
 
 import "testing"
 
-// TestSecretsAreInherited: a workspace has its own secrets and those of its bases, and the nearest
-// one counts.
+// A workspace has its own secrets and those of its bases; the nearest one wins.
 func TestSecretsAreInherited(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	base := r.room("p", "base", "")
-	middle := r.room("p", "middle", base)
-	leaf := r.room("p", "leaf", middle)
+	base := r.newWorkspace("p", "base", "")
+	middle := r.newWorkspace("p", "middle", base)
+	leaf := r.newWorkspace("p", "leaf", middle)
 	set := func(workspace, name, value string) {
 		t.Helper()
 		r.ok(&SetSecret{Workspace: workspace, Name: name, Sealed: []byte(value), By: "joe"})
@@ -48,11 +47,11 @@ func TestSecretsAreInherited(t *testing.T) {
 	}
 }
 
-// TestSecretIsSetOnce: a request that arrives again does not bring an older value back.
+// A repeated request does not restore an older value.
 func TestSecretIsSetOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	w := r.room("p", "w", "")
+	w := r.newWorkspace("p", "w", "")
 	first := &SetSecret{RequestID: ulidAt(r.now), Workspace: w, Name: "A", Sealed: []byte("old")}
 	r.ok(first)
 	r.ok(&SetSecret{RequestID: ulidAt(r.now + 1), Workspace: w, Name: "A", Sealed: []byte("new")})

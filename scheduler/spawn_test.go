@@ -8,14 +8,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// workflowCall is a call of the workflow m/flow.
+// workflowCall returns a call of the workflow m/flow.
 func workflowCall(parent string, number int64) *SubmitStep {
 	q := call("S1", parent, number)
 	q.Target, q.Type = "flow", state.TypeWorkflow
 	return q
 }
 
-// root is the root execution of the run that the call of a workflow became.
+// root returns the root execution of the run that a workflow call spawned.
 func (r *rig) root(id string) string {
 	r.Helper()
 	e := r.execution(id)
@@ -50,7 +50,7 @@ func TestACallOfAWorkflowBecomesARun(t *testing.T) {
 	if r.execution(call).Session != "" {
 		t.Error("the call itself was given to a session")
 	}
-	r.ok(failed("S1", root, state.ResultError)) // tried again within the run
+	r.ok(failed("S1", root, state.ResultError)) // retried within the run
 	if r.outcome(call) != "none" {
 		t.Errorf("whoever waits sees %s", r.outcome(call))
 	}
@@ -137,8 +137,7 @@ func TestCancellationReachesRunsThatWereCalled(t *testing.T) {
 
 func (r *rig) callOf(parent string) *SubmitStep { return call("S1", parent, 1) }
 
-// From the entry of a cancellation on nothing below it becomes a run or is run again, in whatever
-// run it is.
+// Once a cancellation is committed, no descendant in any run spawns a run or is run again.
 func TestWhatIsBeingCancelledBecomesNoRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -183,7 +182,8 @@ func TestARerunOfACallStartsAnotherRun(t *testing.T) {
 	}
 }
 
-// What a memoised call has become is followed. No call is given what waits for it.
+// A memoised call is followed to the execution that it became. No call is given an execution that
+// waits for it.
 func TestMemoisedCallsThatBecameSomethingElse(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -222,8 +222,8 @@ func TestMemoisedCallsThatBecameSomethingElse(t *testing.T) {
 	}
 }
 
-// A call of a workflow that was accepted becomes a run when its time has come, however large: it
-// never holds up the timers.
+// An accepted workflow call spawns its run when it is due, however large it is. It never blocks the
+// timers.
 func TestTheLargestCallThatIsAcceptedBecomesARun(t *testing.T) {
 	t.Parallel()
 	calls := func(size int) (r *rig, root string, reply Reply) {

@@ -132,7 +132,8 @@ func TestSubmitStepWithDelayWaitsForItsTime(t *testing.T) {
 	}
 }
 
-// The bytes of an entry do not grow with the number of siblings; numbers get a little wider.
+// The size of an entry does not grow with the number of siblings, except that numbers get slightly
+// wider.
 func TestEntryOfAChildDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// write adds the items first, first+1, ... to a stream: each is its own number.
+// write returns a request that appends the items first, first+1, ... to a stream. Each item's value
+// is its number.
 func write(session, execution string, index int, first, items int64, reason string) *WriteStream {
 	r := &WriteStream{Session: session, Execution: execution, Index: index, First: first}
 	for n := range items {
@@ -21,7 +22,7 @@ func write(session, execution string, index int, first, items int64, reason stri
 	return r
 }
 
-// stream is what a stream has, and how it ended: "0 1 2 complete".
+// stream returns a stream's items and how it ended, such as "0 1 2 complete".
 func (r *rig) stream(id string) string {
 	r.Helper()
 	parsed, ok := state.ParseStreamID(id)
@@ -52,8 +53,8 @@ func (r *rig) wantStream(id, want string) {
 	}
 }
 
-// opened opens streams of an execution at some positions.
-func (r *rig) opened(session, execution string, positions ...int) (ids []string) {
+// openStreams opens streams of an execution at the given positions.
+func (r *rig) openStreams(session, execution string, positions ...int) (ids []string) {
 	r.Helper()
 	for _, p := range positions {
 		ids = append(ids, r.ok(&OpenStream{Session: session, Execution: execution, Position: p}).Stream)
@@ -65,13 +66,13 @@ func TestAStreamHasNoGapsAndNothingTwice(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	ids := r.opened("S1", root, 0, 1, 0)
+	ids := r.openStreams("S1", root, 0, 1, 0)
 	run := r.execution(root).Run
 	if want := []string{run + ":1_0", run + ":1_1", run + ":1_0"}; fmt.Sprint(ids) != fmt.Sprint(want) {
 		t.Fatalf("opened %v, want %v", ids, want)
 	}
 	r.ok(write("S1", root, 0, 0, 2, ""))
-	r.ok(write("S1", root, 0, 0, 2, "")) // the answer was lost
+	r.ok(write("S1", root, 0, 0, 2, "")) // the response was lost
 	r.ok(write("S1", root, 0, 1, 3, ""))
 	r.refused(CodeBadRequest, write("S1", root, 0, 5, 1, ""))
 	r.refused(CodeFenced, write("S1", root, 2, 0, 1, ""))
@@ -123,7 +124,7 @@ func TestStreamsAfterTheResult(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			task := r.ok(call("S1", r.running(), 1)).ExecutionID
-			id := r.opened("S1", task, 0)[0]
+			id := r.openStreams("S1", task, 0)[0]
 			r.ok(write("S1", task, 0, 0, 1, ""))
 			r.ok(valueOf("S1", task, `{"type":"stream"}`))
 			r.ok(write("S1", task, 0, 1, 1, ""))
@@ -160,7 +161,7 @@ func (r *rig) again(e string) {
 	r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(e).Workspace, Step: r.execution(e).ID().StepID().String()})
 }
 
-// No end leaves a stream open, but a suspension only pauses it.
+// Every way of ending an execution closes its streams, but a suspension only pauses them.
 func TestStreamsEndWithTheirExecution(t *testing.T) {
 	t.Parallel()
 	lost := failed("S1", "", state.ResultError)
@@ -177,7 +178,7 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.running()
-			ids := r.opened("S1", root, 0, 1)
+			ids := r.openStreams("S1", root, 0, 1)
 			r.ok(write("S1", root, 0, 0, 1, ""))
 			r.ok(&Suspend{Session: "S1", Execution: root})
 			r.wantStream(ids[0], "0")
@@ -204,13 +205,13 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 	}
 }
 
-// A writer that suspends itself after its result goes on with the same streams. Its callers keep
-// the value that they have.
+// A writer that suspends after its result resumes with the same streams. Its callers keep the value
+// that they already have.
 func TestSuspensionAfterTheResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	task := r.ok(call("S1", r.running(), 1)).ExecutionID
-	id := r.opened("S1", task, 0, 1)[0]
+	id := r.openStreams("S1", task, 0, 1)[0]
 	r.ok(write("S1", task, 1, 0, 1, StreamComplete))
 	r.ok(valueOf("S1", task, `{"type":"stream"}`))
 	attempt := func(n int) string { return strings.TrimSuffix(task, "1") + fmt.Sprint(n) }
@@ -238,7 +239,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 	r.wantStream(id, "0 1 2 cancelled")
 }
 
-// What is called again every minute may open streams forever.
+// A step that recurs every minute may keep opening streams forever.
 func TestTheNumberOfStreamsIsThatOfAnAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -259,7 +260,7 @@ func TestTheNumberOfStreamsIsThatOfAnAttempt(t *testing.T) {
 	}
 }
 
-// Readers would wait forever for what another attempt hands over.
+// Readers would wait forever for the output of another attempt.
 func TestWhatHasAStreamIsNotCalledAgainAfterALoss(t *testing.T) {
 	t.Parallel()
 	one := 1
@@ -269,7 +270,7 @@ func TestWhatHasAStreamIsNotCalledAgainAfterALoss(t *testing.T) {
 		c.Options.Retries = &state.Retries{Limit: &one}
 		task := r.ok(c).ExecutionID
 		if streams {
-			r.opened("S1", task, 0)
+			r.openStreams("S1", task, 0)
 		}
 		r.ok(&LoseSession{Session: "S1"})
 		r.drain()
@@ -279,14 +280,14 @@ func TestWhatHasAStreamIsNotCalledAgainAfterALoss(t *testing.T) {
 	}
 }
 
-// A cache gives a stream only to calls that can read it to its end.
+// The cache returns a stream only to calls that can read it to the end.
 func TestSpoiledStreamsAreNotCached(t *testing.T) {
 	t.Parallel()
 	for reason, reused := range map[string]bool{"": true, StreamComplete: true, StreamTimeout: false, StreamErrored: false} {
 		r := newRig(t)
 		root := r.running()
 		first := r.cached(root, 1, state.Cache{All: true}, "1")
-		r.opened("S1", first, 0)
+		r.openStreams("S1", first, 0)
 		r.ok(valueOf("S1", first, `{"type":"stream"}`))
 		if reason != "" {
 			r.ok(write("S1", first, 0, 0, 1, reason))
@@ -298,13 +299,13 @@ func TestSpoiledStreamsAreNotCached(t *testing.T) {
 	}
 }
 
-// The attempt that has given the value is not the one that ends the stream.
+// The attempt that returned the value is not the one that ends the stream.
 func TestStreamsSpoiledAfterASuspension(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	first := r.cached(root, 1, state.Cache{All: true}, "1")
-	r.opened("S1", first, 0)
+	r.openStreams("S1", first, 0)
 	r.ok(valueOf("S1", first, `{"type":"stream"}`))
 	r.ok(&Suspend{Session: "S1", Execution: first})
 	r.ok(&EndLease{Session: "S1", Execution: first})
@@ -314,14 +315,14 @@ func TestStreamsSpoiledAfterASuspension(t *testing.T) {
 	}
 }
 
-// A durable workflow that is lost finds the task whose stream it has given away, instead of calling
-// it again.
+// After a loss, a durable workflow finds the task whose stream it passed on, instead of calling it
+// again.
 func TestADurableWorkflowKeepsStreams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
 	task := r.called(root, 1, "1", 0)
-	r.opened("S1", task, 0)
+	r.openStreams("S1", task, 0)
 	r.ok(failed("S1", task, state.ResultAbandoned))
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	r.drain()
@@ -330,12 +331,12 @@ func TestADurableWorkflowKeepsStreams(t *testing.T) {
 	}
 }
 
-// What is merged is read as before, and a merger that comes twice, or too late, changes nothing.
+// Merged chunks read as before, and a repeated or late merge changes nothing.
 func TestChunksAreMerged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	id, _ := state.ParseStreamID(r.opened("S1", root, 0)[0])
+	id, _ := state.ParseStreamID(r.openStreams("S1", root, 0)[0])
 	rows := func() (out string) {
 		for c := range r.store.View().Chunks(id, 0) {
 			out += fmt.Sprintf(" %d-%d/%d.%d", c.First, c.Next(), c.Level, c.Part)
@@ -369,8 +370,7 @@ func TestChunksAreMerged(t *testing.T) {
 	r.ok(&MergeChunks{Stream: "R9:1_0", Next: 4, BlobKey: "ab"})
 }
 
-// A reader that is suspended goes on when its item is there, or the stream has ended, and not
-// before.
+// A suspended reader resumes when its item is available or the stream has ended, and not before.
 func TestWaitingForAnItem(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -391,7 +391,7 @@ func TestWaitingForAnItem(t *testing.T) {
 			r := newRig(t)
 			root := r.running()
 			writer, reader := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-			id := r.opened("S1", writer, 0)[0]
+			id := r.openStreams("S1", writer, 0)[0]
 			r.ok(write("S1", writer, 0, 0, 2, ""))
 			r.ok(valueOf("S1", writer, "1"))
 			r.ok(&Suspend{Session: "S1", Execution: reader, Stream: id, Item: test.item})

@@ -45,12 +45,12 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 	}
 }
 
-// An execution that calls a task anew after each suspension never gets its result.
+// An execution that makes a new call of a task after each suspension never gets its result.
 func TestSuspensionsInVainEnd(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(attempt int, call *SubmitStep)
-		early  bool // the call is over before the suspension
+		early  bool // the call finishes before the suspension
 		ends   bool
 	}{
 		"anew":     {func(int, *SubmitStep) {}, false, true},
@@ -309,7 +309,7 @@ func TestHandlesThatASuspensionCannotWaitFor(t *testing.T) {
 	r.refused(CodeBadRequest, suspend("S1", root, many...))
 }
 
-// One end may set free more than fits an entry: they go on in sweeps.
+// One result may wake more executions than fit in an entry; they resume in sweeps.
 func TestAnEndWakesHoweverManyWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -337,7 +337,7 @@ func TestAnEndWakesHoweverManyWait(t *testing.T) {
 	}
 }
 
-// waitsLeft are the rows of waits.
+// waitsLeft returns the remaining wait rows.
 func waitsLeft(r *rig) (left []string) {
 	v := r.store.View()
 	for run := range v.RunsByWorkspace(r.workspace(), 0, "") {
@@ -350,8 +350,8 @@ func waitsLeft(r *rig) (left []string) {
 	return left
 }
 
-// What times out takes along what it called before it was suspended, or lost and resumed; what an
-// attempt called that failed is left alone.
+// A timeout also ends the calls that an execution made before it was suspended, or lost and
+// resumed. The calls of a failed attempt are not affected.
 func TestATimeoutReachesWhatWasCalledBeforeASuspension(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

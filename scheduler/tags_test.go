@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// tagged opens a session with tags and makes it ready; tags are written as people write them.
+// tagged opens a session with tags, written in the user-facing syntax, and marks it ready.
 func (r *rig) tagged(id, provides, accepts string) {
 	r.Helper()
 	answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.Supports(),
@@ -18,7 +18,7 @@ func (r *rig) tagged(id, provides, accepts string) {
 	r.ready(id, answer.WorkspaceID)
 }
 
-// tagsOf reads tags between blanks; "name:" is a name without values.
+// tagsOf parses space-separated tags; "name:" is a name without values.
 func tagsOf(text string) state.Tags {
 	tags := state.Tags{}
 	for _, part := range strings.Fields(text) {
@@ -175,8 +175,8 @@ func TestParseTags(t *testing.T) {
 	}
 }
 
-// Work is proportional to what is placed: many executions that require the same, and many that each
-// require something that no agent has, cost no more than one of them.
+// The cost is proportional to the number of executions placed: many executions with the same
+// requirements, or many that each require something no agent has, cost no more than one.
 func TestPlacementDoesNotReadWhatNobodyCanRun(t *testing.T) { // not parallel: it counts allocations
 	step := func(backlog int) float64 {
 		r := newRig(t)
@@ -216,7 +216,7 @@ func TestPlacementDoesNotReadWhatNobodyCanRun(t *testing.T) { // not parallel: i
 	}
 }
 
-// onBoth starts a durable run on S1, while S2 could run as much. S2 alone has the tag gpu.
+// onBoth starts a durable run on S1, although S2 could run it too. Only S2 has the tag gpu.
 func (r *rig) onBoth() (root string) {
 	r.Helper()
 	r.tagged("S1", "", "")
@@ -227,8 +227,8 @@ func (r *rig) onBoth() (root string) {
 	return root
 }
 
-// callThere calls the task with same_node=True.
-func callThere(session, parent string, number int64) *SubmitStep {
+// sameNodeCall returns a call of the task with same_node=True.
+func sameNodeCall(session, parent string, number int64) *SubmitStep {
 	c := call(session, parent, number)
 	c.SameNode = true
 	return c
@@ -240,14 +240,14 @@ func TestSameNode(t *testing.T) {
 		before func(r *rig)
 		call   func(c *SubmitStep)
 		after  func(r *rig)
-		want   string // its session at the end, or a part of why it waits or how it ended
+		want   string // its final session, or a substring of why it waits or how it ended
 	}{
 		"another node is free": {before: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
 		"the node has no slot": {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it starts when a slot is free on S1 (with same_node=True, only the node of its caller counts)"},
 		"a slot becomes free":  {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
 		"it lacks a tag":       {call: func(c *SubmitStep) { c.Requires = tagsOf("gpu:a") }, want: "provides gpu:a (with same_node=True"},
 		"it is being stopped":  {before: func(r *rig) { r.drains("S1") }, want: "S1"},
-		"it was started again": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.restarted("S1") }, want: "S1b"},
+		"it was started again": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.restartNode("S1") }, want: "S1b"},
 		"it is lost":           {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
 		"it serves another workspace now": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) {
 			r.ok(&OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Introduced.Supports()})
@@ -261,7 +261,7 @@ func TestSameNode(t *testing.T) {
 			if c.before != nil {
 				c.before(r)
 			}
-			request := callThere("S1", root, 1)
+			request := sameNodeCall("S1", root, 1)
 			if c.call != nil {
 				c.call(request)
 			}
@@ -283,13 +283,13 @@ func TestSameNode(t *testing.T) {
 		})
 	}
 	r := newRig(t)
-	flow := callThere("S1", r.running(), 1)
+	flow := sameNodeCall("S1", r.running(), 1)
 	flow.Type = state.TypeWorkflow
 	r.refused(CodeBadRequest, flow)
 }
 
-// restarted starts the node of a session again.
-func (r *rig) restarted(id string) {
+// restartNode restarts the node of a session.
+func (r *rig) restartNode(id string) {
 	r.Helper()
 	s := r.store.View().Session(id)
 	delete(r.soft.Sessions, id)
@@ -297,8 +297,8 @@ func (r *rig) restarted(id string) {
 	r.ready(id+"b", answer.WorkspaceID)
 }
 
-// What was made on a lost node is made again where the run goes on, because the files are gone.
-// After a suspension it is found, and so is what may not be called again.
+// A step that ran on a lost node runs again where the run resumes, because its files are gone.
+// After a suspension it is reused, as is a step that may not be called again.
 func TestSameNodeOfADurableRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -311,7 +311,7 @@ func TestSameNodeOfADurableRun(t *testing.T) {
 	} {
 		r := newRig(t)
 		root := r.onBoth()
-		request := callThere("S1", root, 1)
+		request := sameNodeCall("S1", root, 1)
 		request.Once = c.once
 		first := r.ok(request).ExecutionID
 		r.ok(valueOf("S1", first, "1"))
@@ -320,7 +320,7 @@ func TestSameNodeOfADurableRun(t *testing.T) {
 		if root = next(root, 1); r.execution(root).Session != "S2" {
 			t.Fatalf("%s: the run does not go on on S2: %+v", name, r.execution(root))
 		}
-		request = callThere("S2", root, 1)
+		request = sameNodeCall("S2", root, 1)
 		request.Once = c.once
 		if again := r.ok(request).ExecutionID; (again == first) != c.found {
 			t.Errorf("%s: the call gives %s, before it gave %s", name, again, first)

@@ -66,9 +66,9 @@ func TestACancelledTimerNeverFires(t *testing.T) {
 	}
 }
 
-// play moves a clock for so long, compares it with the voters' clocks every 5 seconds, and returns
-// log time after it.
-func play(c *Clock, wall *time.Time, d time.Duration) int64 {
+// runClock advances a clock by d, comparing it with the voters' clocks every 5 seconds, and returns
+// the resulting log time.
+func runClock(c *Clock, wall *time.Time, d time.Duration) int64 {
 	now := c.Advance(0)
 	for range d / (5 * time.Second) {
 		*wall = wall.Add(5 * time.Second)
@@ -85,10 +85,10 @@ func TestClock(t *testing.T) {
 		last  int64         // log time of the latest entry
 		start int64         // the voters' time when the leader starts
 		jump  time.Duration // of the voters' clocks right after that
-		lasts time.Duration // how long they are wrong; 0: they stay so
-		after time.Duration // log time is looked at
+		lasts time.Duration // how long they are wrong; 0 means forever
+		after time.Duration // when log time is checked
 		want  int64
-		off   int64 // tolerated
+		off   int64 // tolerance
 	}{
 		"with the voters":                      {last: 1_000, start: 1_000, after: time.Minute, want: 61_000},
 		"off for a weekend: jumps at once":     {last: 1_000, start: 60 * hour, want: 60 * hour},
@@ -103,18 +103,18 @@ func TestClock(t *testing.T) {
 		wall := time.UnixMilli(c.start)
 		clock := NewClock(c.last, wall)
 		wall = wall.Add(c.jump)
-		got := play(clock, &wall, c.lasts)
+		got := runClock(clock, &wall, c.lasts)
 		if c.lasts > 0 {
 			wall = wall.Add(-c.jump)
 		}
-		got = max(got, play(clock, &wall, c.after-c.lasts))
+		got = max(got, runClock(clock, &wall, c.after-c.lasts))
 		if got < c.want-c.off || got > c.want+c.off {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
 }
 
-// Log time never goes back and never stands, whatever the clocks say.
+// Log time never goes backwards and never stops, whatever the wall clocks show.
 func TestClockNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(9, 9))

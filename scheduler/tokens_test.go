@@ -30,7 +30,7 @@ func TestPatterns(t *testing.T) {
 	}
 }
 
-// token makes a token by a principal, nil for the mesh itself, and gives its holder.
+// token creates a token on behalf of a principal, nil for the mesh itself, and returns its holder.
 func (r *rig) token(by *Principal, role, project string, workspaces ...string) *Principal {
 	r.Helper()
 	id := r.ok(r.asked(by, r.newToken(role, project, workspaces...))).TokenID
@@ -49,8 +49,7 @@ func (r *rig) asked(by *Principal, q Request) Request {
 	return &Asked{*by, q}
 }
 
-// TestNobodyGivesMoreThanHeHas: a token's creator passes on at most its own role, workspaces,
-// project and time.
+// A token's creator grants at most its own role, workspaces, project and lifetime.
 func TestNobodyGivesMoreThanHeHas(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -114,8 +113,8 @@ func TestCreateToken(t *testing.T) {
 	}
 }
 
-// TestRevokedTokenDecidesNothing: whatever node took the request, and whatever that node knew of
-// the token.
+// A revoked token is refused, whichever node received the request and whatever state that node had
+// for the token.
 func TestRevokedTokenDecidesNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -130,7 +129,7 @@ func TestRevokedTokenDecidesNothing(t *testing.T) {
 	r.refused(CodeNotFound, &Asked{*root, &RevokeToken{Token: "T"}})
 	r.refused(CodeUnauthorized, submit)
 
-	forged := *root // a principal is what the state says, not what the request says
+	forged := *root // permissions come from the state, not from the request
 	forged.Token = r.token(nil, RoleRead, "", "*").Token
 	r.refused(CodeForbidden, &Asked{forged, submitRun(w, r.now)})
 	forged.Token = "T"
@@ -145,7 +144,8 @@ func TestRevokedTokenDecidesNothing(t *testing.T) {
 	r.refused(CodeUnauthorized, &Asked{holder, submitRun(w, r.now)})
 }
 
-// TestRequestsNeedTheirWorkspace: of the thing itself, whatever workspace the request names.
+// A request needs access to the workspace of the object itself, whichever workspace the request
+// names.
 func TestRequestsNeedTheirWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -185,7 +185,7 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 	for _, ref := range []state.Reference{{Kind: state.KindExecution, ID: run.ExecutionID}, {Kind: state.KindInput, ID: run.RunID + "/i1"}} {
 		leak := submitRun(dev, r.now)
 		leak.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{ref}}}
-		r.refused(CodeForbidden, &Asked{*limited, leak}) // its tasks could read what a run in prod gave
+		r.refused(CodeForbidden, &Asked{*limited, leak}) // its tasks could read the result of a run in prod
 	}
 	r.refused(CodeForbidden, &Asked{*limited, requests["re-run"](dev)}) // it would show the arguments of a run in prod
 	all := r.token(nil, RoleAdmin, "", "*")

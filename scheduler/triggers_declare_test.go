@@ -52,8 +52,8 @@ func (r *renameRig) deploy(q *Deploy) {
 	r.version = r.ok(q).Version
 }
 
-// find commits a poll whose state is its id.
-func (r *renameRig) find(name, id string, things ...string) {
+// commitPoll commits a poll whose state is its id.
+func (r *renameRig) commitPoll(name, id string, things ...string) {
 	r.Helper()
 	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.get(name).Version, Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
 	for _, thing := range things {
@@ -89,11 +89,11 @@ func TestANameKeepsTheStateOfATrigger(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": drop, "m/b": named("other")}))
-	r.find("m/a", "1")
-	r.find("m/b", "9")
+	r.commitPoll("m/a", "1")
+	r.commitPoll("m/b", "9")
 	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop"), "m/b": named("other")}))
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
-	r.find("m/a", "2", "x", "y")
+	r.commitPoll("m/a", "2", "x", "y")
 
 	q := r.deployment(map[string]state.Source{"n/c": named("drop"), "m/b": named("other")})
 	q.ConfirmRenames = true
@@ -105,7 +105,7 @@ func TestANameKeepsTheStateOfATrigger(t *testing.T) {
 		t.Errorf("what was waiting has runs for %q", got)
 	}
 
-	r.find("n/c", "3")
+	r.commitPoll("n/c", "3")
 	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop"), "m/b": named("other")}))
 	r.wantState("m/a=3 m/b=9")
 	r.deploy(r.deployment(map[string]state.Source{"m/a": named("other"), "m/b": named("drop")}))
@@ -119,7 +119,7 @@ func TestARenameWithALongBacklogIsRefused(t *testing.T) {
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop")}))
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
-	r.find("m/a", "1", make([]string, maxMoved+1)...)
+	r.commitPoll("m/a", "1", make([]string, maxMoved+1)...)
 	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/b": named("drop")}))
 }
 
@@ -131,9 +131,9 @@ func TestANameMovesBetweenTheModulesOfNodes(t *testing.T) {
 		r.ok(&RegisterManifests{Session: "S1", Modules: manifests(map[string]state.Source{name: named("drop")})})
 	}
 	register("m/a")
-	r.find("m/a", "1")
+	r.commitPoll("m/a", "1")
 	register("n/a")
-	r.find("n/a", "2")
+	r.commitPoll("n/a", "2")
 	register("m/a") // by a node that still has the old module
 	r.wantState("m/a=1,paused n/a=2")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a", Resume: true})
@@ -164,7 +164,7 @@ func TestTriggersThatLookRenamed(t *testing.T) {
 		r := newRenameRig(t)
 		r.deploy(r.deployment(c.before))
 		for name := range c.before {
-			r.find(name, "1")
+			r.commitPoll(name, "1")
 		}
 		q := r.deployment(c.after)
 		q.ConfirmRenames = true
@@ -182,13 +182,13 @@ func TestCarryingOverAndRollingBack(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": drop}))
-	r.find("m/a", "1")
+	r.commitPoll("m/a", "1")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
 	q := r.deployment(map[string]state.Source{"m/b": drop})
 	q.CarryOver = true
 	r.deploy(q)
 	r.wantState("m/b=1,paused")
-	r.find("m/b", "2")
+	r.commitPoll("m/b", "2")
 	r.deploy(r.deployment(map[string]state.Source{"m/a": drop}))
 	r.wantState("m/a=2,paused")
 
@@ -198,13 +198,13 @@ func TestCarryingOverAndRollingBack(t *testing.T) {
 	}
 
 	// The state comes from the trigger that is removed now, also when a rollback is undone.
-	r.find("m/c", "3")
+	r.commitPoll("m/c", "3")
 	q = r.deployment(map[string]state.Source{"m/d": named("drop")})
 	q.CarryOver = true
 	r.deploy(q)
 	r.wantState("m/d=3")
 	r.deploy(r.deployment(map[string]state.Source{"m/c": drop}))
-	r.find("m/c", "4")
+	r.commitPoll("m/c", "4")
 	r.deploy(r.deployment(map[string]state.Source{"m/d": named("drop")}))
 	r.wantState("m/d=4")
 }

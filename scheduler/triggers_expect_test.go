@@ -23,11 +23,11 @@ func TestExpect(t *testing.T) {
 		for i := range want {
 			want[i] = "1 trigger m/flow trigger m/flow: " + want[i]
 		}
-		r.wantTold(r.told(0), want...)
+		r.wantNotifications(r.notifications(0), want...)
 	}
 	arrive := func(local string) {
 		at(local)
-		r.find("m/flow", local, "file")
+		r.commitPoll("m/flow", local, "file")
 	}
 	at("02T06:00") // a Friday; Tuesday the 6th is a holiday
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", To: []byte("x"), On: []string{AlertMissed}})
@@ -41,7 +41,7 @@ func TestExpect(t *testing.T) {
 	arrive("02T07:00")
 	check("02T08:01")
 	check("04T12:00")
-	r.find("m/flow", "a poll without files")
+	r.commitPoll("m/flow", "a poll without files")
 	check("05T07:59")
 	check("05T08:00", "nothing has arrived for 2026-01-05 08:00 Europe/Berlin; the latest arrival was at 2026-01-02 07:00")
 	check("05T08:30")
@@ -55,7 +55,7 @@ func TestExpect(t *testing.T) {
 	check("08T08:00", "nothing has arrived for 2026-01-08 08:00 Europe/Berlin; the latest arrival was at 2026-01-05 09:30; it is paused")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 
-	// What comes on the evening before is in time.
+	// An event on the previous evening is in time.
 	arrive("09T07:00")
 	arrive("09T20:00")
 	check("12T08:01")

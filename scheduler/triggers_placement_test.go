@@ -14,7 +14,7 @@ func TestRunsOfATriggerStartInTheOrderFound(t *testing.T) {
 	for i := range 2 * triggerEventChunk {
 		things = append(things, fmt.Sprint(i))
 	}
-	r.ok(r.look("L1", 0, true, things...))
+	r.ok(r.pollRequest("L1", 0, true, things...))
 	r.drain()
 	r.ready("S1", r.w)
 	r.soft.Sessions["S1"] = SoftSession{Serves: r.soft.Sessions["S1"].Serves, Running: 7} // one free slot
@@ -26,7 +26,7 @@ func TestRunsOfATriggerStartInTheOrderFound(t *testing.T) {
 	}
 }
 
-// Its workflow may use File.origin, but does not have to.
+// The trigger's workflow may use File.origin, but does not have to.
 func TestACopyPrefersNodesThatSeeTheOriginal(t *testing.T) {
 	t.Parallel()
 	source := drop
@@ -36,9 +36,9 @@ func TestACopyPrefersNodesThatSeeTheOriginal(t *testing.T) {
 	r.ready("S2", r.w)
 	sees := map[string]Visibility{"S1": DirectoryMissing, "S2": DirectoryVisible}
 	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return sees[session] }
-	r.ok(r.look("L1", 0, true, "a", "b"))
+	r.ok(r.pollRequest("L1", 0, true, "a", "b"))
 	delete(r.soft.Sessions, "S2")
-	r.ok(r.look("L2", 0, true, "c"))
+	r.ok(r.pollRequest("L2", 0, true, "c"))
 	for i, want := range []string{"S2", "S2", "S1"} {
 		if got := r.execution(r.trigger().Past[i].Run + ":1:1").Session; got != want {
 			t.Errorf("run %d is on %q, want %q", i, got, want)
@@ -59,7 +59,7 @@ func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
 			t.Errorf("%s is on %q, want %q", execution, got, session)
 		}
 	}
-	r.ok(r.look("L1", 0, true, "a", "b", "c", "d"))
+	r.ok(r.pollRequest("L1", 0, true, "a", "b", "c", "d"))
 	root := r.trigger().Past[0].Run + ":1:1"
 	wantOn(root, "")
 	sees["S2"] = DirectoryVisible

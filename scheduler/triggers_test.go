@@ -34,8 +34,8 @@ func (r *triggerRig) registration(module, name string, source *state.Source) *Re
 
 func (r *triggerRig) trigger() *state.Trigger { return r.store.View().Trigger(r.w, "m/flow") }
 
-// look is a request of a look that begins now.
-func (r *triggerRig) look(id string, from int, last bool, things ...string) *NoteFound {
+// pollRequest returns a request that commits results of a poll that begins now.
+func (r *triggerRig) pollRequest(id string, from int, last bool, things ...string) *NoteFound {
 	q := &NoteFound{Session: "S1", Name: "m/flow", Look: id, Version: r.trigger().Version, From: from, Last: last}
 	for _, thing := range things {
 		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: "/drop/" + thing})
@@ -75,7 +75,7 @@ func (r *triggerRig) want(runs string) {
 func TestRunsAndMemoryAreOneEntry(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
-	look := r.look("L1", 0, true, "a", "b")
+	look := r.pollRequest("L1", 0, true, "a", "b")
 	r.ok(look)
 	if got := r.trigger(); r.started("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
 		t.Errorf("after one entry: runs for %q, %+v", r.started("m"), got)
@@ -84,7 +84,7 @@ func TestRunsAndMemoryAreOneEntry(t *testing.T) {
 		t.Errorf("labels %v", labels)
 	}
 	r.ok(look) // a repeat
-	r.ok(r.look("L2", 0, true, "c"))
+	r.ok(r.pollRequest("L2", 0, true, "c"))
 	r.refused(CodeOutdated, look)
 	r.want("a b c")
 }
@@ -92,17 +92,17 @@ func TestRunsAndMemoryAreOneEntry(t *testing.T) {
 func TestALookCountsWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
-	first, rest := r.look("L1", 0, false, "a", "b", "c"), r.look("L1", 3, true, "d")
+	first, rest := r.pollRequest("L1", 0, false, "a", "b", "c"), r.pollRequest("L1", 3, true, "d")
 	r.ok(first)
 	r.ok(first)
 	if r.started("m") != "" {
 		t.Errorf("runs for %q before the look is whole", r.started("m"))
 	}
-	late := r.look("L3", 0, true, "a")
-	r.ok(r.look("L2", 0, false, "a"))
+	late := r.pollRequest("L3", 0, true, "a")
+	r.ok(r.pollRequest("L2", 0, false, "a"))
 	r.refused(CodeOutdated, rest)
-	r.refused(CodeOutdated, r.look("L2", 2, true, "gap"))
-	r.ok(r.look("L2", 1, true, "b"))
+	r.refused(CodeOutdated, r.pollRequest("L2", 2, true, "gap"))
+	r.ok(r.pollRequest("L2", 1, true, "b"))
 	r.refused(CodeOutdated, late)
 	r.want("a b")
 }
@@ -116,9 +116,9 @@ func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
 		for i := range 500 {
 			things = append(things, fmt.Sprintf("%04d", from+i))
 		}
-		r.ok(r.look("L1", from, from+500 == total, things...))
+		r.ok(r.pollRequest("L1", from, from+500 == total, things...))
 	}
-	r.refused(CodeOutdated, r.look("L2", 0, true, "early"))
+	r.refused(CodeOutdated, r.pollRequest("L2", 0, true, "early"))
 	r.drain()
 	if started := r.trigger().Started; started != triggerEventBurst {
 		t.Errorf("%d runs were started, of which none has begun", started)
@@ -145,8 +145,8 @@ func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
 func TestNewCodeKeepsTheMemory(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
-	r.ok(r.look("L1", 0, true, "a"))
-	old, other := r.look("L2", 0, true, "b"), drop
+	r.ok(r.pollRequest("L1", 0, true, "a"))
+	old, other := r.pollRequest("L2", 0, true, "b"), drop
 	other.Batch = 10
 	r.ok(r.registration("m", "flow", nil))
 	r.refused(CodeNotFound, &PauseTrigger{Workspace: r.w, Name: "m/flow"})
@@ -155,8 +155,7 @@ func TestNewCodeKeepsTheMemory(t *testing.T) {
 	if got := r.trigger(); !got.Active() || len(got.State) != 1 {
 		t.Errorf("%+v", got)
 	}
-	// A client may register any definition, so no node looks for one that its own code does not
-	// have.
+	// A client may register any definition, so no node polls a trigger that is not in its own code.
 	if able, why, _ := PollCandidates(r.store.View(), r.trigger()); len(able) > 0 || !strings.Contains(why, "other code") {
 		t.Errorf("%d may look: %s", len(able), why)
 	}
@@ -171,7 +170,7 @@ func TestPathsOfOneNodeStayThere(t *testing.T) {
 		if able, _, _ := PollCandidates(r.store.View(), r.trigger()); len(able) != 1 || able[0].ID != "S2" {
 			t.Errorf("%d may look", len(able))
 		}
-		r.ok(r.look("L1", 0, true, "a"))
+		r.ok(r.pollRequest("L1", 0, true, "a"))
 		if got := strings.Join(r.store.View().Run(r.trigger().Past[0].Run).Requires["node"], ""); got != want {
 			t.Errorf("copied %v: the run requires the node %q", copied, got)
 		}
@@ -247,12 +246,12 @@ func TestLooksThatNeverEndDoNotPileUp(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	for _, id := range []string{"L1", "L2", "L3"} {
-		r.ok(r.look(id, 0, false, "a", "b"))
+		r.ok(r.pollRequest(id, 0, false, "a", "b"))
 	}
 	if n := len(slices.Collect(r.store.View().AllTriggerEvents(r.w))); n != 2 {
 		t.Errorf("%d arrivals", n)
 	}
-	r.ok(r.look("L4", 0, true, slices.Repeat([]string{"a"}, triggerEventBurst+1)...)) // some still wait when the workspace is archived
+	r.ok(r.pollRequest("L4", 0, true, slices.Repeat([]string{"a"}, triggerEventBurst+1)...)) // some are still pending when the workspace is archived
 	r.ok(&ArchiveWorkspace{Workspace: r.w})
 	r.drain()
 	if n := len(slices.Collect(r.store.View().AllTriggerEvents(r.w))); n != 0 || r.trigger() != nil {
@@ -276,8 +275,8 @@ func TestALargeResultDoesNotFailForItsFollowers(t *testing.T) {
 	}
 }
 
-// A node registers its modules one by one, so it is not refused. The circle starts nothing while it
-// lasts.
+// A node registers its modules one by one, so the cycle is not refused. The cycle starts no runs
+// while it exists.
 func TestACircleOfANodeStartsNothing(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// turnBack sets the log time of the rig back, with as many entries as that takes.
+// turnBack sets the rig's log time back, and returns the number of entries that took.
 func (r *rig) turnBack(by int64) (entries int) {
 	r.Helper()
 	for to := r.now - by; ; {
@@ -35,8 +35,8 @@ func (r *rig) turnBack(by int64) (entries int) {
 	}
 }
 
-// TestDueTimesAfterAWrongClock: the clock was two hours ahead for a while. What was missed in these
-// hours has not come yet. What was started stays started.
+// The clock was two hours ahead for a while. Due times that were missed in those hours are still to
+// come. Runs that were started stay started.
 func TestDueTimesAfterAWrongClock(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
@@ -58,7 +58,7 @@ func TestDueTimesAfterAWrongClock(t *testing.T) {
 		return n
 	}
 	r.now += 2 * hour
-	r.step() // 13:30: the daily one is too late, the hourly one is made up for
+	r.step() // 13:30: the daily one is too late, the hourly one catches up
 	if r.now += 1000; runs("daily") != 0 || runs("hourly") != 1 {
 		t.Fatalf("ahead: %d daily, %d hourly", runs("daily"), runs("hourly"))
 	}
@@ -86,8 +86,7 @@ func TestDueTimesAfterAWrongClock(t *testing.T) {
 	}
 }
 
-// TestLagHasToLast: a clock that is wrong for a minute turns nothing back, nor does one that is
-// wrong by little.
+// Log time is not turned back for a clock that is wrong for only a minute, or only slightly wrong.
 func TestLagHasToLast(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -116,7 +115,7 @@ func TestLagHasToLast(t *testing.T) {
 	}
 }
 
-// TestToldOnceAfterAWrongClock: alerts have seen what has ended before the time was turned back.
+// Alerts have already processed the runs that ended before the time was turned back.
 func TestToldOnceAfterAWrongClock(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertMissed}})
@@ -125,12 +124,12 @@ func TestToldOnceAfterAWrongClock(t *testing.T) {
 		r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	}
 	fail()
-	r.wantTold(r.told(alertBatchWindow), "1 failed m/flow E:")
-	fail() // is told when the time is turned back
+	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
+	fail() // notified when the time is turned back
 	r.now += 1000
 	r.turnBack(2 * 3_600_000)
-	r.wantTold(r.told(alertBatchWindow), "1 failed m/flow E:")
-	r.wantTold(r.told(2 * 3_600_000))
+	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
+	r.wantNotifications(r.notifications(2 * 3_600_000))
 }
 
 func TestWhatBeganUnderAWrongClock(t *testing.T) {
@@ -167,8 +166,7 @@ func TestWhatBeganUnderAWrongClock(t *testing.T) {
 	}
 }
 
-// TestTurningBackTakesSeveralEntries: each has room for some changes only, and the time is set with
-// the last one.
+// Each entry holds a limited number of changes, and the last entry sets the time.
 func TestTurningBackTakesSeveralEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

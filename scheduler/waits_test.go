@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// refs is a value that refers to executions.
+// refs returns a value that refers to the given executions.
 func refs(ids ...string) state.Value {
 	v := state.Value{Data: []byte("[]")}
 	for _, id := range ids {
@@ -17,7 +17,7 @@ func refs(ids ...string) state.Value {
 	return v
 }
 
-// waiting makes a call that waits for the listed arguments; it gives its execution.
+// waiting makes a call that waits for the arguments listed in waitFor, and returns its execution.
 func (r *rig) waiting(parent string, number int64, waitFor []int, arguments ...state.Value) string {
 	r.Helper()
 	c := call("S1", parent, number)
@@ -55,7 +55,7 @@ func TestACallWaitsForTheHandlesInItsArguments(t *testing.T) {
 	pending(ids[0], ids[1], ids[2])
 	r.ok(valueOf("S1", ids[2], "1"))
 	pending(ids[0], ids[1])
-	r.ok(failed("S1", ids[1], state.ResultError)) // an end like any other
+	r.ok(failed("S1", ids[1], state.ResultError)) // a failure also ends the wait
 	pending(ids[0])
 	r.ok(suspend("S1", ids[0]))
 	pending(ids[0])
@@ -80,7 +80,7 @@ func TestACallWaitsForWhatTheValuesReferTo(t *testing.T) {
 		refs []string
 	}{
 		{ids[0], []string{ids[1], ids[2]}},
-		{ids[2], []string{ids[0], ids[3]}}, // in a circle, and not the one that it waits for now
+		{ids[2], []string{ids[0], ids[3]}}, // a cycle, and not the one currently awaited
 		{ids[1], []string{ids[1]}},         // to itself
 		{ids[3], []string{ids[2], ids[4]}},
 		{ids[4], nil},
@@ -96,7 +96,8 @@ func TestACallWaitsForWhatTheValuesReferTo(t *testing.T) {
 	}
 }
 
-// What was final before the call was made leads on to what is not, through several values.
+// Values that were final before the call can lead, through several references, to an unfinished
+// execution.
 func TestACallWaitsForWhatIsBehindFinalValues(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -114,7 +115,7 @@ func TestACallWaitsForWhatIsBehindFinalValues(t *testing.T) {
 	}
 }
 
-// Values may lead back to the execution that waits. It does not wait for itself.
+// Values may refer back to the waiting execution, which does not wait for itself.
 func TestACallDoesNotWaitForItself(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -204,15 +205,15 @@ func TestACacheHitDoesNotWait(t *testing.T) {
 	}
 	one := r.ok(cached(2, "a")).ExecutionID
 	r.ok(valueOf("S1", one, "1"))
-	linked(r.ok(cached(3, "a", 0)).ExecutionID, one) // to what gave a value
+	linked(r.ok(cached(3, "a", 0)).ExecutionID, one) // to an execution with a value
 	two := r.ok(cached(4, "b", 0)).ExecutionID
-	linked(r.ok(cached(5, "b", 0)).ExecutionID, two) // to what waits itself
+	linked(r.ok(cached(5, "b", 0)).ExecutionID, two) // to one that is itself waiting
 	if got := r.result(two); got != "none" {
 		t.Errorf("without anything that stands in it is %s", got)
 	}
 }
 
-// Something must not have the outcome of what waits for it.
+// An execution must not be linked to one that waits for it.
 func TestNothingIsLinkedToWhatWaitsForIt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -272,7 +273,7 @@ func TestFurtherAttemptsWaitAgain(t *testing.T) {
 	}
 }
 
-// What waits for an execution that turns out to be a link waits for the end of that.
+// If an awaited execution turns out to be a link, the waiter waits for the link's target.
 func TestWaitsFollowLinks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -296,7 +297,7 @@ func TestWaitsFollowLinks(t *testing.T) {
 	}
 }
 
-// Nothing of what is waited for makes an entry larger, however many there are.
+// The size of an entry does not depend on the number of awaited executions.
 func TestAWaitForManyCostsAsMuchAsForOne(t *testing.T) {
 	t.Parallel()
 	sizes := map[int]int{}
@@ -321,7 +322,7 @@ func TestAWaitForManyCostsAsMuchAsForOne(t *testing.T) {
 	}
 }
 
-// More than are written down at once are waited for all the same.
+// A call waits for all its handles, even if there are more than are recorded at once.
 func TestAWaitForMoreThanIsWrittenDownAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -346,7 +347,7 @@ func TestAWaitForMoreThanIsWrittenDownAtOnce(t *testing.T) {
 	}
 }
 
-// Calls that wait become runs although what all of them carry does not fit an entry.
+// Waiting calls become runs even if their combined size exceeds one entry.
 func TestAnEndLetsManyLargeCallsGoOn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -371,8 +372,8 @@ func TestAnEndLetsManyLargeCallsGoOn(t *testing.T) {
 	}
 }
 
-// The search costs as much as there are attempts, not as much as there are pairs of them.
-func TestTheSearchForWhoWaitsIsLinear(t *testing.T) { // counts allocations, so not beside others
+// The cost of the search is linear, not quadratic, in the number of attempts.
+func TestTheSearchForWhoWaitsIsLinear(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	root := r.running()
 	suspended, costs := 0, map[int]float64{}

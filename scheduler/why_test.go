@@ -8,11 +8,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Every cause for which something waits, and what would free it.
+// TestWhy covers every reason for waiting, and what would unblock the execution.
 func TestWhy(t *testing.T) {
 	t.Parallel()
 	db := state.DeclaredLimit{Name: "db", Most: 1}
-	// Each begins with a root on S1 that has called the task once, after busy has made that wait.
+	// Each case starts with a root on S1 that has called the task once, after busy has set up the
+	// reason for the call to wait.
 	for name, c := range map[string]struct {
 		limits []state.DeclaredLimit
 		busy   func(r *rig, root string)
@@ -61,7 +62,7 @@ func TestWhy(t *testing.T) {
 			r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		}, want: []string{"queued R:2 is queued: attempt 1 may still run on S1", "coflux nodes lost S1"}},
 		"a stream, which its own writer holds up": {after: func(r *rig, root, child string) {
-			id := r.opened("S1", child, 0)[0]
+			id := r.openStreams("S1", child, 0)[0]
 			r.ok(valueOf("S1", child, "1"))
 			r.ok(write("S1", child, 0, 0, 3, ""))
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id, "Rnone:1_0"}})
@@ -89,13 +90,13 @@ func TestWhy(t *testing.T) {
 			if c.after != nil {
 				c.after(r, root, child)
 			}
-			r.check(root, c.want...)
+			r.checkWhy(root, c.want...)
 		})
 	}
 }
 
-// check looks for texts in what an execution waits for.
-func (r *rig) check(id string, want ...string) {
+// checkWhy checks that the explanation of why an execution waits contains the given strings.
+func (r *rig) checkWhy(id string, want ...string) {
 	r.Helper()
 	run := state.RunOf(id)
 	var got strings.Builder
@@ -114,47 +115,47 @@ func (r *rig) check(id string, want ...string) {
 	}
 }
 
-// What a caller holds and waits for at the same time never comes.
+// A caller that holds a limit and waits for a call that needs it is deadlocked.
 func TestWhyOfAKnot(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.limited(9, state.DeclaredLimit{Name: "db", Most: 1})
 	outer := r.calls(root, 1, 1)[0]
 	inner := r.calls(outer, 1, 1, 2, 3)
-	r.check(inner[0], "held by "+strings.ReplaceAll(outer, state.RunOf(root), "R"), "forever false")
+	r.checkWhy(inner[0], "held by "+strings.ReplaceAll(outer, state.RunOf(root), "R"), "forever false")
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{outer}})
 	r.ok(&AddDependency{Session: "S1", Execution: outer, On: inner[:1]})
-	r.check(root, "R:3 is queued", "others 2, forever true")
+	r.checkWhy(root, "R:3 is queued", "others 2, forever true")
 }
 
-// Several that hold a name wait for calls that need it: others that only wait for the name learn
-// that it is never free again.
+// Several holders of a limit wait for calls that need it. For other executions that only wait for
+// the limit, the explanation says that it will never be free.
 func TestWhyOfAKnotOfMany(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.limited(9, state.DeclaredLimit{Name: "db", Most: 2})
 	outer := r.calls(root, 1, 1, 2, 3)
 	for i, o := range outer[:2] {
-		r.check(outer[2], "forever false")
+		r.checkWhy(outer[2], "forever false")
 		inner := r.ok(call("S1", o, 1)).ExecutionID
 		r.ok(&AddDependency{Session: "S1", Execution: outer[i], On: []string{inner}})
 	}
-	r.check(outer[2], "forever true")
+	r.checkWhy(outer[2], "forever true")
 }
 
-// Resources that no node has, and those that others use.
+// TestWhyOfResources covers resources that no node has and resources that are in use.
 func TestWhyOfResources(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.offering("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.One})
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	first := r.calls(root, 1, 1)[0]
-	r.check(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
+	r.checkWhy(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
 	r.offering("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.One})
 	r.step()
-	r.check(first, "running R:2 runs on S2")
+	r.checkWhy(first, "running R:2 runs on S2")
 	second := r.ok(call("S2", first, 1)).ExecutionID
-	r.check(second, "queued R:3 is queued: it needs gpu=2, and others use gpu=2 of 2 on S2, held by R:2:1, others 0, forever false")
+	r.checkWhy(second, "queued R:3 is queued: it needs gpu=2, and others use gpu=2 of 2 on S2, held by R:2:1, others 0, forever false")
 	r.ok(&AddDependency{Session: "S2", Execution: first, On: []string{second}})
-	r.check(second, "forever true")
+	r.checkWhy(second, "forever true")
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// stranding is a rig with a schedule, and a node that serves the version a of the deployment shop.
-func stranding(t *testing.T, overlap string) (r *rig, workspace string, serve func(bundle string, flow, task state.Amounts)) {
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *", Overlap: overlap})
+// newUnmetRig returns a rig with a schedule, and a node that serves version a of the deployment
+// shop.
+func newUnmetRig(t *testing.T, overlap string) (r *rig, workspace string, serve func(bundle string, flow, task state.Amounts)) {
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: overlap})
 	serve = func(bundle string, flow, task state.Amounts) {
 		t.Helper()
 		expects := 0
@@ -28,8 +29,8 @@ func stranding(t *testing.T, overlap string) (r *rig, workspace string, serve fu
 	return r, w, serve
 }
 
-// A typo in what a workflow or its task needs must not hold up the schedule any longer once it is
-// repaired.
+// A typo in the requirements of a workflow or its task must stop blocking the schedule once it is
+// fixed.
 func TestARepairedScheduleStartsAgain(t *testing.T) {
 	t.Parallel()
 	typo := state.Amounts{"cpus": state.One}
@@ -47,7 +48,7 @@ func TestARepairedScheduleStartsAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, w, serve := stranding(t, c.overlap)
+			r, w, serve := newUnmetRig(t, c.overlap)
 			flow, task := c.flow, c.task
 			if flow == nil && task == nil {
 				task = typo
@@ -73,10 +74,10 @@ func TestARepairedScheduleStartsAgain(t *testing.T) {
 	}
 }
 
-// Nodes with the module in their own files read the repaired ones.
+// Nodes that load the module from their own files read the fixed files.
 func TestAScheduleIsRepairedInTheFilesOfNodes(t *testing.T) {
 	t.Parallel()
-	r, w := scheduling(t, state.Plan{Cron: "*/10 * * * *"})
+	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.soft.Holds = func(_, id string) bool { return r.result(id) == "none" }
 	files := func(digest string) {
 		r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Files: digest}, {Module: "m", Name: "task", Type: state.TypeTask, Files: digest}}})
@@ -95,13 +96,13 @@ func TestAScheduleIsRepairedInTheFilesOfNodes(t *testing.T) {
 
 func TestARunThatWaitsForANodeIsToldAsMissed(t *testing.T) {
 	t.Parallel()
-	r, _, serve := stranding(t, "")
+	r, _, serve := newUnmetRig(t, "")
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", On: []string{AlertMissed}, To: []byte("x")})
 	serve("a", state.Amounts{"cpus": state.One}, nil)
 	r.at("12:10:00")
-	r.wantTold(r.told(strandedGracePeriod - 1))
-	r.wantTold(r.told(1), "1 missed m/flow s the run of schedule s waits: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
-	r.wantTold(r.told(60_000))
+	r.wantNotifications(r.notifications(strandedGracePeriod - 1))
+	r.wantNotifications(r.notifications(1), "1 missed m/flow s the run of schedule s waits: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
+	r.wantNotifications(r.notifications(60_000))
 
 }
 

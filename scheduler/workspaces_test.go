@@ -9,14 +9,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// room makes a workspace.
-func (r *rig) room(project, name, base string) string {
+// newWorkspace creates a workspace and returns its ID.
+func (r *rig) newWorkspace(project, name, base string) string {
 	r.Helper()
 	return r.ok(&CreateWorkspace{Project: project, Name: name, Base: base}).WorkspaceID
 }
 
-// detail commits one request that must be refused with the detail.
-func (r *rig) detail(field, reason string, request Request) {
+// refusedWithDetail commits one request that must be refused with the given field and reason.
+func (r *rig) refusedWithDetail(field, reason string, request Request) {
 	r.Helper()
 	err := r.step(request)[0].Err
 	if err == nil || err.Code != CodeBadRequest || err.Details[field] != reason {
@@ -27,24 +27,24 @@ func (r *rig) detail(field, reason string, request Request) {
 func TestWorkspaceNamesAndBases(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	a := r.room("p", "a", "")
-	b := r.room("p", "b", a)
-	c := r.room("p", "c", b)
-	foreign := r.room("q", "a", "")
+	a := r.newWorkspace("p", "a", "")
+	b := r.newWorkspace("p", "b", a)
+	c := r.newWorkspace("p", "c", b)
+	foreign := r.newWorkspace("q", "a", "")
 	for _, bad := range []string{"", "/", "a/", "/a", "a//b", "a b", "ä", "a\x00"} {
-		r.detail("name", "invalid", &CreateWorkspace{Project: "p", Name: bad})
+		r.refusedWithDetail("name", "invalid", &CreateWorkspace{Project: "p", Name: bad})
 	}
-	r.detail("name", "exists", &CreateWorkspace{Project: "p", Name: "a"})
-	r.detail("name", "exists", &UpdateWorkspace{Workspace: b, Name: "a"})
-	r.detail("name", "invalid", &UpdateWorkspace{Workspace: b, Name: "a b"})
+	r.refusedWithDetail("name", "exists", &CreateWorkspace{Project: "p", Name: "a"})
+	r.refusedWithDetail("name", "exists", &UpdateWorkspace{Workspace: b, Name: "a"})
+	r.refusedWithDetail("name", "invalid", &UpdateWorkspace{Workspace: b, Name: "a b"})
 	for _, base := range []string{"Wnone", foreign} {
-		r.detail("baseId", "invalid", &CreateWorkspace{Project: "p", Name: "x", Base: base})
-		r.detail("baseId", "invalid", &UpdateWorkspace{Workspace: a, Rebase: true, Base: base})
+		r.refusedWithDetail("baseId", "invalid", &CreateWorkspace{Project: "p", Name: "x", Base: base})
+		r.refusedWithDetail("baseId", "invalid", &UpdateWorkspace{Workspace: a, Rebase: true, Base: base})
 	}
 	for _, base := range []string{a, b, c} {
-		r.detail("baseId", "invalid", &UpdateWorkspace{Workspace: a, Rebase: true, Base: base})
+		r.refusedWithDetail("baseId", "invalid", &UpdateWorkspace{Workspace: a, Rebase: true, Base: base})
 	}
-	r.detail("workspaceId", "has_dependencies", &ArchiveWorkspace{Workspace: a})
+	r.refusedWithDetail("workspaceId", "has_dependencies", &ArchiveWorkspace{Workspace: a})
 	r.ok(&UpdateWorkspace{Workspace: c, Rebase: true, Base: a})
 	r.ok(&UpdateWorkspace{Workspace: b, Name: "b"})
 	r.ok(&UpdateWorkspace{Workspace: b, Rebase: true})
@@ -53,21 +53,21 @@ func TestWorkspaceNamesAndBases(t *testing.T) {
 	}
 	r.ok(&ArchiveWorkspace{Workspace: c})
 	r.ok(&ArchiveWorkspace{Workspace: a})
-	r.detail("baseId", "invalid", &UpdateWorkspace{Workspace: b, Rebase: true, Base: a})
+	r.refusedWithDetail("baseId", "invalid", &UpdateWorkspace{Workspace: b, Rebase: true, Base: a})
 	for _, again := range []Request{&UpdateWorkspace{Workspace: a, Name: "x"}, &PauseWorkspace{Workspace: a}, &ResumeWorkspace{Workspace: a},
 		&ArchiveWorkspace{Workspace: a}, submitRun(a, r.now), &Cancel{Workspace: a, Execution: "R:1:1"}} {
 		r.refused(CodeNotFound, again)
 	}
-	if again := r.room("p", "a", ""); again == a {
+	if again := r.newWorkspace("p", "a", ""); again == a {
 		t.Error("the name of an archived workspace leads to it")
 	}
 }
 
-// Names may be handed on within one batch, in any order: no index loses a row.
+// Names may move between workspaces within one batch, in any order, and no index loses a row.
 func TestWorkspacesSwapNamesInOneBatch(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	a, b := r.room("p", "a", ""), r.room("p", "b", "")
+	a, b := r.newWorkspace("p", "a", ""), r.newWorkspace("p", "b", "")
 	for _, reply := range r.step(&UpdateWorkspace{Workspace: a, Name: "x"}, &UpdateWorkspace{Workspace: b, Name: "a"},
 		&UpdateWorkspace{Workspace: a, Name: "b"}) {
 		if reply.Err != nil {
@@ -116,7 +116,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	w := r.execution(root).Workspace
-	r.soft.Sessions["S1"] = SoftSession{} // serves nothing more
+	r.soft.Sessions["S1"] = SoftSession{} // no longer serves anything
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.refused(CodeFenced, call("S1", root, 2))
@@ -133,17 +133,18 @@ func TestWorkspaceArchive(t *testing.T) {
 	if v.Run(r.execution(root).Run) == nil {
 		t.Error("the history is gone")
 	}
-	// The node that served it does not bring it back, but serves a new one of the name.
+	// The node that served the workspace does not recreate it, but serves a new one with the same
+	// name.
 	open := &OpenSession{Session: "S2", Project: "p", Workspace: "w", WorkspaceID: w, Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1}
 	r.refused(CodeNotFound, open)
 	if a := r.ok(&CreateWorkspace{Project: "p", Name: "w", Ensure: true, Seed: true}); a.WorkspaceID != "" {
 		t.Error("what a node makes sure of brought the archived workspace back")
 	}
-	again := r.room("p", "w", "")
+	again := r.newWorkspace("p", "w", "")
 	if got := r.ok(open).WorkspaceID; got != again {
 		t.Errorf("the session serves %s, want %s", got, again)
 	}
-	// A new name does not part a node from its workspace.
+	// Renaming a workspace does not detach its node.
 	r.ok(&UpdateWorkspace{Workspace: again, Name: "renamed"})
 	open.Session, open.WorkspaceID = "S3", again
 	if got := r.ok(open).WorkspaceID; got != again {
@@ -151,7 +152,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	}
 }
 
-// An archive of any size goes through in entries of legal size.
+// A workspace of any size is archived in entries within the size limit.
 func TestWorkspaceArchiveIsSwept(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -182,15 +183,15 @@ func TestWorkspaceArchiveIsSwept(t *testing.T) {
 	}
 }
 
-// A step may be run again where its results are inherited; the two workspaces do not disturb each
-// other.
+// A step may be re-run in a workspace that inherits its results; the two workspaces do not affect
+// each other.
 func TestRerunInADerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	w := r.execution(root).Workspace
 	child := r.ok(call("S1", root, 1)).ExecutionID
-	derived, other := r.room("p", "derived", w), r.room("p", "other", "")
+	derived, other := r.newWorkspace("p", "derived", w), r.newWorkspace("p", "other", "")
 	stepOf := func(id string) string { e, _ := state.ParseExecutionID(id); return e.StepID().String() }
 	again := func(workspace, execution string) *RerunStep {
 		return &RerunStep{RequestID: ulidAt(r.now), Workspace: workspace, Step: stepOf(execution)}
@@ -228,7 +229,7 @@ func TestOtherProjectsAreOutOfReach(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	foreign := r.room("q", "w", "")
+	foreign := r.newWorkspace("q", "w", "")
 	theirs := r.ok(submitRun(foreign, r.now)).ExecutionID
 	r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{theirs}})
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{theirs}})
@@ -237,7 +238,7 @@ func TestOtherProjectsAreOutOfReach(t *testing.T) {
 	}
 }
 
-// Projects that have nothing to do with what is placed cost nothing, whatever waits in them.
+// Projects unrelated to the work being placed cost nothing, whatever their backlog.
 func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	var batch []Request
@@ -262,11 +263,11 @@ func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allo
 	}
 	r.session("S1", 4) // of project p
 	w := r.store.View().Session("S1").Workspace
-	looked := testing.AllocsPerRun(5, func() { newPlacer(r.store.View(), r.soft, r.now).close() })
+	allocs := testing.AllocsPerRun(5, func() { newPlacer(r.store.View(), r.soft, r.now).close() })
 	if e := r.execution(r.ok(submitRun(w, r.now)).ExecutionID); e.Session != "S1" {
 		t.Errorf("not placed: %+v", e)
 	}
-	if looked > 200 {
-		t.Errorf("a look at the queue made %.0f allocations: it goes through the other projects", looked)
+	if allocs > 200 {
+		t.Errorf("a look at the queue made %.0f allocations: it goes through the other projects", allocs)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// start runs this binary as coflux-node until its log says that it is up.
+// start runs this binary as coflux-node and waits until it logs that it is up.
 func start(t *testing.T, dir string, more ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
@@ -50,8 +50,8 @@ func start(t *testing.T, dir string, more ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestSignalsEndANode stops a node twice, each way once; the state of the first is found by the
-// second.
+// TestSignalsEndANode stops a node once with each signal. The second process finds the state of the
+// first.
 func TestSignalsEndANode(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -66,8 +66,7 @@ func TestSignalsEndANode(t *testing.T) {
 	}
 }
 
-// A node that starts for the first time does not warn of its own election, and says where its page
-// is.
+// On its first start, a node does not warn about its own election, and logs the URL of its web UI.
 func TestTheFirstLinesAreForAPerson(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
@@ -121,7 +120,7 @@ func TestDamageHasItsOwnStatus(t *testing.T) {
 	}
 }
 
-// A new node that can serve nothing ends with the reason. With --reload it waits for a repair, and
+// A new node that can serve no module exits with the reason. With --reload it waits for a fix, and
 // a member of a mesh stays up.
 func TestModulesThatCannotBeImported(t *testing.T) {
 	t.Parallel()

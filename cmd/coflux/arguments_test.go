@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A parameter with a schema gets the first meaning of the typed text that fits. What does not fit
-// is left to the node's refusal.
+// A parameter with a schema gets the first interpretation of the input that matches the schema.
+// Input that does not match is left for the node to refuse.
 func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ schema, typed, want string }{ // "" = refused
@@ -30,8 +30,8 @@ func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 	}
 }
 
-// Arguments are the same by position and by name: JSON or text, and text alone for a parameter that
-// is a str.
+// Positional and named arguments are parsed alike: as JSON or as a string, and only as a string for
+// a parameter of type str.
 func TestTypedArguments(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ annotation, typed, want string }{ // "" = refused
@@ -54,7 +54,8 @@ func TestTypedArguments(t *testing.T) {
 	}
 }
 
-// A refusal tells how an argument is given by its name if one was typed so by position.
+// If a positional argument has the form name=value, the refusal explains how to pass a named
+// argument.
 func TestArgumentsByNameNeedAFlag(t *testing.T) {
 	t.Parallel()
 	parameters := []client.Parameter{{Name: "shops"}}

@@ -74,7 +74,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// A node that says nothing does not stop the shell.
+// An unresponsive node does not block the shell.
 func TestCompletionOfASilentNode(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -89,12 +89,12 @@ func TestCompletionOfASilentNode(t *testing.T) {
 	if code := a.main(t.Context(), []string{"__complete", "--host", silent.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
 		t.Errorf("status %d: %s%s", code, stdout, stderr)
 	}
-	if took := time.Since(began); took > 10*time.Second { // other commands wait for longer, and a busy machine makes it some seconds
+	if took := time.Since(began); took > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds
 		t.Errorf("it took %s", took)
 	}
 }
 
-// What a name of the mesh could make a shell do is not offered.
+// Names from the mesh that a shell could execute are not offered as completions.
 func TestCompletionIsNoCode(t *testing.T) {
 	t.Parallel()
 	for text, bad := range map[string]bool{"$(reboot)": true, "a;b": true, "a b": true, "`x`": true, "--run=Rä/i1:2": false} {
@@ -104,8 +104,9 @@ func TestCompletionIsNoCode(t *testing.T) {
 	}
 }
 
-// offered stands for the command line in the tests of the scripts: what it prints for which words.
-const offered = `#!/bin/sh
+// fakeCofluxScript replaces the CLI in tests of the completion scripts. It prints fixed completions
+// for given words.
+const fakeCofluxScript = `#!/bin/sh
 shift
 for word; do printf '[%s]' "$word"; done >> asked
 case "$*" in
@@ -120,7 +121,7 @@ case "$*" in
 esac
 `
 
-// shells are how each shell is asked what it offers, and what it says.
+// shells holds, for each shell, a script that requests completions and its expected output.
 var shells = map[string]struct{ script, want string }{
 	"bash": {`source ./script
 try() { # as readline does it, with the words split at COMP_WORDBREAKS
@@ -176,7 +177,8 @@ Rgood:2	shop/ship
 [runs][re][runs][rerun][Rgood:2][logs][--level=w][backup][inspect][./scr][queue][]`},
 }
 
-// The scripts hand the words on as they are, and offer what they are told.
+// The completion scripts pass the words on unchanged and offer the completions that the CLI
+// returns.
 func TestShells(t *testing.T) {
 	t.Parallel()
 	for shell, c := range shells {
@@ -190,8 +192,8 @@ func TestShells(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			syscall.ForkLock.RLock() // a process that another test forks now would hold the program open, and then it cannot be run
-			err = errors.Join(os.WriteFile(filepath.Join(dir, "script"), script, 0o600), os.WriteFile(filepath.Join(dir, "coflux"), []byte(offered), 0o700))
+			syscall.ForkLock.RLock() // a concurrent fork would keep the file open, which prevents executing it
+			err = errors.Join(os.WriteFile(filepath.Join(dir, "script"), script, 0o600), os.WriteFile(filepath.Join(dir, "coflux"), []byte(fakeCofluxScript), 0o700))
 			syscall.ForkLock.RUnlock()
 			if err != nil {
 				t.Fatal(err)

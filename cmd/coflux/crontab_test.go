@@ -17,13 +17,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// cronNode is a fakeNode that remembers the schedules that are made.
+// cronNode is a fakeNode that records the schedules created on it.
 type cronNode struct {
 	*fakeNode
 	mu        sync.Mutex
 	schedules map[string]map[string]any
-	user      string   // as whom it runs commands; "" = it does not say
-	ids       []string // of the nodes that are all named alpha; none: it is a worker
+	user      string   // the user that runs commands; "" = not reported
+	ids       []string // IDs of the nodes named alpha; empty if alpha is a worker
 }
 
 func newCronNode(t *testing.T) *cronNode {
@@ -107,8 +107,7 @@ func (n *cronNode) updateSchedule(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// importTab imports a crontab from the standard input, and gives the status and all that is
-// printed.
+// importTab imports a crontab from standard input and returns the exit status and all output.
 func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status int, printed string) {
 	t.Helper()
 	a, stdout, stderr := terminalApp(n.fakeNode, 24)
@@ -159,7 +158,7 @@ func TestImportSays(t *testing.T) {
 	for _, test := range []struct {
 		about, tab, flags string
 		status            int
-		want              string // parts that are printed, one a line; those after ! are not
+		want              string // expected substrings, one per line; a leading ! negates
 	}{
 		{"a user in one of the lines", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "users: root in line 1\nsay with --user\n!cron still runs"},
 		{"a user that this machine does not have", "0 2 * * * deploy /opt/x\n", "", 0, "Line 1 begins with deploy, which is neither"},
@@ -186,8 +185,8 @@ func TestImportSays(t *testing.T) {
 	}
 }
 
-// TestImportForNodesOfOneName: a line stays with the node for which it was imported, and each node
-// has its own.
+// TestImportForNodesOfOneName checks that a line stays bound to the node for which it was imported,
+// and that each node has its own schedule.
 func TestImportForNodesOfOneName(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)
@@ -230,7 +229,8 @@ func TestImportTexts(t *testing.T) {
 	}
 }
 
-// The import says as which user the commands run, and warns if the crontab is for another one.
+// The import reports which user runs the commands, and warns if the crontab belongs to another
+// user.
 func TestImportTellsUser(t *testing.T) {
 	t.Parallel()
 	now, err := user.Current()

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// On a terminal, tables and texts look like what they are. For the other values, and in a pipe, the
+// On a terminal, tables and strings are rendered as such. For other values, and in a pipe, the
 // caller prints JSON.
 func TestResultsOnATerminal(t *testing.T) {
 	t.Parallel()
@@ -44,8 +44,8 @@ func TestResultsOnATerminal(t *testing.T) {
 	}
 }
 
-// TestAWideTableSaysWhatIsMissing: columns that nobody sees are counted, and rows of another
-// program may be too long or too short.
+// TestAWideTableSaysWhatIsMissing checks that hidden columns are counted, and that rows from
+// another program may be too long or too short.
 func TestAWideTableSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

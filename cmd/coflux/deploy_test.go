@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Without a terminal, the command says what takes long, and repeats it, so that a CI job shows why
-// it is not over.
+// Without a terminal, the command repeatedly reports what it is waiting for, so that a CI job shows
+// why it has not finished.
 func TestALogSaysWhatADeploymentWaitsFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestDeployToRealNodes sends a project and a single file to a mesh, and runs both.
+// TestDeployToRealNodes deploys a project and a single file to a mesh, and runs both.
 func TestDeployToRealNodes(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -64,7 +64,7 @@ func TestDeployToRealNodes(t *testing.T) {
 		t.Errorf("after a run that was refused: %s", got)
 	}
 	write("project/src/shop/prices.txt", "43")
-	// A node that is busy for a while is left out of the count, and gets the version later.
+	// A temporarily busy node is not counted, and receives the version later.
 	see("project 2 → ", "deploy", filepath.Join(dir, "project"))
 	see("43\n", "submit", "--result", "shop.flows/price")
 	cancel()

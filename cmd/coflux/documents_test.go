@@ -24,16 +24,16 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 )
 
-// snippet is a block of code of a document, or code within a sentence.
+// snippet is a code block or inline code in a document.
 type snippet struct {
 	at       string // document:line
-	sentence bool   // it is within a sentence
+	sentence bool   // inline code
 	language string
-	mark     string // what stands behind the language
+	mark     string // the text after the language tag
 	code     string
 }
 
-// snippets are those of README.md and of the documentation for users.
+// snippets returns the snippets in README.md and the user documentation.
 func snippets(t *testing.T) (all []snippet) {
 	t.Helper()
 	files, err := filepath.Glob("../../node/docs/*.md")
@@ -74,8 +74,8 @@ func snippets(t *testing.T) (all []snippet) {
 	return all
 }
 
-// Every command in the documents exists, and takes the flags and as many arguments as are written
-// there.
+// Every command in the documentation exists, and accepts the flags and the number of arguments
+// shown there.
 func TestCommandsInDocuments(t *testing.T) {
 	t.Parallel()
 	found := 0
@@ -88,7 +88,7 @@ func TestCommandsInDocuments(t *testing.T) {
 		default:
 			continue
 		}
-		if s.sentence { // "[--to DIR]" may be left out
+		if s.sentence { // "[--to DIR]" is optional
 			code = strings.NewReplacer("[", "", "]", "").Replace(code)
 		}
 		for _, args := range commandsIn(code) {
@@ -108,7 +108,7 @@ func TestCommandsInDocuments(t *testing.T) {
 	}
 }
 
-// flagsOf turns the settings of a node into its flags.
+// flagsOf converts a node's settings to command-line flags.
 func flagsOf(t *testing.T, s snippet) string {
 	t.Helper()
 	settings := map[string]any{}
@@ -136,14 +136,14 @@ func flagsOf(t *testing.T, s snippet) string {
 	return command
 }
 
-// before is what stands before a command: the sign of a shell or the times of cron, and the user.
-var before = regexp.MustCompile(`(?m)^((\$|[\d*/,-]+( [\d*/,-]+){4}) +)?(sudo( -u \w+)? )?`)
+// commandPrefix matches what precedes a command: a shell prompt or cron time fields, and the user.
+var commandPrefix = regexp.MustCompile(`(?m)^((\$|[\d*/,-]+( [\d*/,-]+){4}) +)?(sudo( -u \w+)? )?`)
 
-// commandsIn finds the calls of our programs in what a shell would run. What no shell understands,
-// such as the output of a command, has none.
+// commandsIn returns the invocations of our programs in shell code. Text that is not valid shell
+// syntax, such as command output, yields none.
 func commandsIn(code string) (all [][]string) {
 	quiet := &expand.Config{CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error { _, err := io.WriteString(w, "x"); return err }}
-	for line := range strings.Lines(strings.ReplaceAll(before.ReplaceAllString(code, ""), "\\\n", " ")) {
+	for line := range strings.Lines(strings.ReplaceAll(commandPrefix.ReplaceAllString(code, ""), "\\\n", " ")) {
 		file, err := syntax.NewParser().Parse(strings.NewReader(line), "")
 		if err != nil {
 			continue
@@ -170,8 +170,8 @@ func commandsIn(code string) (all [][]string) {
 	return all
 }
 
-// checkCommand says what is wrong with a command. Where a sentence only names it, it needs no
-// arguments.
+// checkCommand returns an error if a command is invalid. A command that is only mentioned in a
+// sentence needs no arguments.
 func checkCommand(args []string, sentence bool) error {
 	if args[0] == "coflux-node" {
 		var errs strings.Builder
@@ -209,7 +209,7 @@ type example struct {
 	module, workflow string
 	arguments        []string
 	want             any
-	answer           json.RawMessage // to every question
+	answer           json.RawMessage // the response to every prompt
 }
 
 var mark = regexp.MustCompile(`^(\w+)\.(\w+)\((.*?)\) == (.+?)(?:, answering (.+))?$`)
@@ -245,7 +245,8 @@ func examples(t *testing.T) (all []example, others []snippet) {
 	return all, others
 }
 
-// Parts of modules are at least Python, and import nothing from the package that it does not have.
+// checkPython checks that module fragments are valid Python and import only names that the package
+// has.
 const checkPython = `
 import ast, json, sys, coflux
 for at, code in json.load(sys.stdin):

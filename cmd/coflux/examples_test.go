@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The examples of the documentation run on a node and give what their marks say.
+// The examples in the documentation run on a node and return the results that their marks specify.
 func TestExamplesInDocuments(t *testing.T) {
 	t.Parallel()
 	all, _ := examples(t)
@@ -58,7 +58,7 @@ func TestExamples(t *testing.T) {
 	runExamples(t, all, args...)
 }
 
-// runExamples runs them on one node, side by side.
+// runExamples runs the examples concurrently on one node.
 func runExamples(t *testing.T, all []example, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -111,15 +111,15 @@ func (e example) run(t *testing.T, host string) {
 		if err != nil || json.Unmarshal([]byte(text), &value) != nil {
 			t.Fatalf("%s: %s %v", e.at, text, err)
 		}
-		if diff := cmp.Diff(e.want, wanted(e.want, value)); diff != "" {
+		if diff := cmp.Diff(e.want, withWantedKeys(e.want, value)); diff != "" {
 			t.Errorf("%s: -what was promised +what came: %s", e.at, diff)
 		}
 		return
 	}
 }
 
-// wanted is the value without the entries of a dict that the example does not mention.
-func wanted(want, value any) any {
+// withWantedKeys returns value without the dict entries that want does not mention.
+func withWantedKeys(want, value any) any {
 	some, ok := want.(map[string]any)
 	all, both := value.(map[string]any)
 	if !ok || !both {

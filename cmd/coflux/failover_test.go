@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// The node that a submission goes to dies in the middle of it. The command goes on with another
-// node, which it was told of before.
+// A node dies while it handles a submission. The command fails over to another node that it
+// discovered earlier.
 func TestSubmitSurvivesItsNode(t *testing.T) {
 	t.Parallel()
 	other := newFakeNode()
@@ -27,7 +27,7 @@ func TestSubmitSurvivesItsNode(t *testing.T) {
 		case "/api/submit_workflow":
 			<-told
 			_ = first.Listener.Close()
-			panic(http.ErrAbortHandler) // the connection ends without an answer
+			panic(http.ErrAbortHandler) // close the connection without a response
 		default:
 			other.Config.Handler.ServeHTTP(w, r)
 		}
@@ -60,7 +60,7 @@ func TestSeveralHosts(t *testing.T) {
 	}
 }
 
-// Without a majority no run ends, so a wait says what it waits for.
+// Without a majority no run can finish, so a waiting command reports the reason.
 func TestWaitingWithoutMajority(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
@@ -68,7 +68,7 @@ func TestWaitingWithoutMajority(t *testing.T) {
 	a, _, stderr := terminalApp(n, 24)
 	a.stdoutTTY = false
 	ctx, cancel := context.WithCancel(t.Context())
-	told := &signalling{Writer: stderr, about: "waiting until the mesh has a majority", then: cancel}
+	told := &notifyingWriter{Writer: stderr, about: "waiting until the mesh has a majority", then: cancel}
 	a.stderr = told
 	defer time.AfterFunc(20*time.Second, cancel).Stop()
 	a.main(ctx, []string{"--host", n.Listener.Addr().String(), "--project", "minority", "runs", "inspect", "--wait", "Rwait"})
@@ -77,14 +77,14 @@ func TestWaitingWithoutMajority(t *testing.T) {
 	}
 }
 
-// signalling calls then when a text is written.
-type signalling struct {
+// notifyingWriter is a writer that calls its then function when a given string is written.
+type notifyingWriter struct {
 	io.Writer
 	about string
 	then  func()
 }
 
-func (s *signalling) Write(p []byte) (int, error) {
+func (s *notifyingWriter) Write(p []byte) (int, error) {
 	if strings.Contains(string(p), s.about) {
 		defer s.then()
 	}

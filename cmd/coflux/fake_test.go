@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// fakeNode answers the HTTP interface from a table of documents. A request with project "minority"
-// finds no quorum.
+// fakeNode serves the HTTP API from a table of documents. A request for the project "minority"
+// fails with no quorum.
 type fakeNode struct {
 	*httptest.Server
 	mu        sync.Mutex
@@ -21,7 +21,7 @@ type fakeNode struct {
 	cancelled string
 	created   string
 	changed   []string // paths and bodies, without request ids
-	importing int      // how often it was said that the module slow is being imported
+	importing int      // responses so far that reported the module slow as importing
 }
 
 const (
@@ -31,8 +31,8 @@ const (
 		"frames":[{"file":"repo.py","line":9,"name":"my_workflow","code":"check(name)"},{"file":"repo.py","line":4,"name":"check","code":null}]}}`
 )
 
-// fakeStep is a step with one attempt per result; "" = without result, "queued" = not given to a
-// node.
+// fakeStep returns a step with one attempt per result. "" means no result, and "queued" means not
+// assigned to a node.
 func fakeStep(run string, n int, target, parent, children string, results ...string) string {
 	var executions []string
 	for i, r := range results {
@@ -119,7 +119,7 @@ var fakeTopics = map[string]string{
 
 const fakeRunList = `{"runs":[{"runId":"Rwait","module":"example1.repo","target":"slow","createdAt":1795417523552,"completedAt":null,"status":"running","steps":2},{"runId":"Rgood","module":"example1.repo","target":"my_workflow","createdAt":1795417523552,"completedAt":1795417523705,"status":"completed","steps":2}],"cursor":"c2"}`
 
-// fakeSelection is what the list has if a status is asked for.
+// fakeSelection is the list of runs returned for a status filter.
 const fakeSelection = `{"runs":[{"runId":"Rask","module":"example1.repo","target":"ship","createdAt":1795417523552,"completedAt":null,"status":"waiting","steps":1,"arguments":"7, \"eu\"","question":"Ship it?","executionId":"Rask:1:3"},{"runId":"Rbad","parent":"Rask","module":"example1.repo","target":"fails","createdAt":1795417523552,"completedAt":1795417523705,"status":"failed","steps":2,"error":"ValueError: bad name","executionId":"Rnone:1:1"}],"cursor":null}`
 
 func newFakeNode() *fakeNode {
@@ -147,7 +147,7 @@ func newFakeNode() *fakeNode {
 	mux.HandleFunc("GET /api/runs", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("search") == "forwarded" { // as if it supported this, but an older node answered
 			w.Header().Set("Coflux-Checks-Fields", "true")
-		} else if r.URL.Query().Has("search") { // as a build that cannot search
+		} else if r.URL.Query().Has("search") { // like a build that does not support search
 			refuse(w, 409, `{"error":"version_mismatch","message":"the client speaks another version"}`)
 			return
 		}
@@ -369,8 +369,8 @@ func (n *fakeNode) create(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, `{"id":"W9"}`)
 }
 
-// change notes a change. The first workspace cannot be archived, another one is based on it; only
-// the first run's steps can be run again.
+// change records a change. The first workspace cannot be archived, because another one is based on
+// it. Only the first run's steps can be rerun.
 func (n *fakeNode) change(w http.ResponseWriter, r *http.Request) {
 	var body map[string]any
 	_ = json.NewDecoder(r.Body).Decode(&body)
@@ -400,7 +400,7 @@ func (n *fakeNode) change(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// report is what the node was asked to do, for the scripts.
+// report returns the changes requested of the node, for use in test scripts.
 func (n *fakeNode) report(t testing.TB) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"net/http"
 )
 
-// fakeAlerts are alerts of the workspace default, of which oops cannot be delivered, and machines,
-// which is about all workspaces.
+// fakeAlerts serves the alerts of the workspace default: oops, which cannot be delivered, and
+// machines, which applies to all workspaces.
 func fakeAlerts(mux *http.ServeMux) {
 	mux.HandleFunc("GET /topics/workspaces/{workspace}/alerts", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `[{"workspaceId":null,"name":"machines","workflow":null,"on":["node","disk"],"after":null,"to":"mail to ops@example.com","createdAt":1,"sentAt":null,"trouble":null},

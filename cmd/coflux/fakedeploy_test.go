@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// fakeDeploys is the part of a fake node that keeps deployments.
+// fakeDeploys is the part of a fake node that stores deployments.
 type fakeDeploys struct {
 	mu    sync.Mutex
 	blobs map[string]bool
@@ -74,7 +74,7 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 	case slices.Contains(d.Modules, "taken") && !d.Replace:
 		refuse(w, 409, `{"error":"module_served","message":"the module taken is served by the deployment stock","details":{"module":"taken"}}`)
 	default:
-		if d.Name == "raced" { // another user was faster with the same
+		if d.Name == "raced" { // another user deployed the same code first
 			defer refuse(w, 409, `{"error":"deployed_meanwhile","message":"ann deployed version 1 of raced just now"}`)
 			w = httptest.NewRecorder()
 		}
@@ -84,7 +84,7 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// list has one node that needs a moment, and one that cannot have what is deployed.
+// list reports one node that is briefly delayed, and one that cannot load the deployment.
 func (f *fakeDeploys) list(w http.ResponseWriter, _ *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// fakeInputs are the inputs that the fake node knows.
+// fakeInputs are the inputs that the fake node serves.
 var fakeInputs = map[string]string{
 	"Rask/i1": `{"key":"ship","template":"Ship **{order}** ({{n}}, {{{n}}}) to {nobody}?","placeholders":{"order":{"type":"raw","data":"box \u001b[31m","references":[]},
 		"n":{"type":"raw","data":2.0,"references":[]}},"schema":"{\"type\":\"object\",\"properties\":{\"a\":{\"type\":\"integer\"}}}","initial":{"a":1.0},
@@ -32,7 +32,8 @@ func (n *fakeNode) input(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, doc)
 }
 
-// endInput takes any answer to the first input but texts, and to the fifth; the others have ended.
+// endInput accepts any response except a string for the first input, and responses for the fifth.
+// The other inputs have ended.
 func (n *fakeNode) endInput(w http.ResponseWriter, r *http.Request) {
 	var body map[string]json.RawMessage
 	_ = json.NewDecoder(r.Body).Decode(&body)

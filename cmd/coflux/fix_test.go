@@ -61,7 +61,7 @@ def collect():
     return charge("ann", datetime.date(2026, 1, 1))
 `
 
-// TestRepairOnARealNode mends the code of one run, and the steps of others.
+// TestRepairOnARealNode fixes the code of one run, and repairs the steps of others.
 func TestRepairOnARealNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

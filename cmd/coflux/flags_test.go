@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Among commands with one first word, a flag of one name takes a value with all or with none, so
-// that it may stand between the words.
+// Among commands with the same first word, a given flag takes a value in all or in none, so that it
+// may appear between the command words.
 func TestFlagsAgree(t *testing.T) {
 	t.Parallel()
 	takes := map[string]string{}
@@ -46,7 +46,7 @@ func TestCommandWords(t *testing.T) {
 	}
 }
 
-// Numbers with a minus are arguments, unless they are the value of a flag.
+// Negative numbers are arguments, unless they are the value of a flag.
 func TestNegativeNumbersAreArguments(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ words, args, priority, workspace string }{

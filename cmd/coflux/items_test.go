@@ -70,7 +70,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 		ended <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
 	host := waitForHost(t, ended, out, errs)
-	answer := "" // on a terminal; there is none if it is ""
+	answer := "" // terminal input; "" = no terminal
 	see := func(status int, want, calls string, args ...string) string {
 		t.Helper()
 		write("ledger", "")

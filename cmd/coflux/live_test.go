@@ -35,13 +35,13 @@ func TestQueueStatus(t *testing.T) {
 	}
 }
 
-// endsAfter cancels a command once it has drawn something for the second time.
-type endsAfter struct {
-	drawn  bytes.Buffer // by name: its WriteString would go past Write
+// cancelAfterRedraw is a writer that cancels a command once it has drawn its output a second time.
+type cancelAfterRedraw struct {
+	drawn  bytes.Buffer // not embedded: its WriteString would bypass Write
 	cancel context.CancelFunc
 }
 
-func (w *endsAfter) Write(p []byte) (int, error) {
+func (w *cancelAfterRedraw) Write(p []byte) (int, error) {
 	n, err := w.drawn.Write(p)
 	if strings.Count(w.drawn.String(), "\x1b[J") > 1 {
 		w.cancel()
@@ -74,7 +74,7 @@ func TestNoColor(t *testing.T) {
 	}
 }
 
-// TestLiveViews: on a terminal the views are drawn again and again until Ctrl-C, which is no
+// TestLiveViews checks that on a terminal the views are redrawn until Ctrl-C, which is not a
 // failure.
 func TestLiveViews(t *testing.T) {
 	t.Parallel()
@@ -85,7 +85,7 @@ func TestLiveViews(t *testing.T) {
 		a, _, stderr := terminalApp(n, 24)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		out := &endsAfter{cancel: cancel}
+		out := &cancelAfterRedraw{cancel: cancel}
 		a.stdout = out
 		if code := a.main(ctx, strings.Fields(command)); code != 0 {
 			t.Errorf("%s: status %d: %s", command, code, stderr)

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A command goes on with another node of the login when the first is gone, and the next one begins
-// there.
+// A command fails over to another node of the login when the first is down, and the next command
+// starts with that node.
 func TestLoginOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
@@ -60,7 +60,8 @@ func TestWhichLoginAnAddressBelongsTo(t *testing.T) {
 	}
 }
 
-// A login whose token is for one workspace names that one, unless something else does.
+// A login whose token is limited to one workspace selects that workspace, unless another setting
+// overrides it.
 func TestWorkspaceOfALogin(t *testing.T) {
 	t.Parallel()
 	config := t.TempDir()

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestALogWithoutSomeNodes: lines may be missing, so a log says which nodes did not answer, also if
-// there are others.
+// TestALogWithoutSomeNodes checks that a log names the nodes that did not respond, even if there
+// are others, because lines may be missing.
 func TestALogWithoutSomeNodes(t *testing.T) {
 	t.Parallel()
 	fake := newFakeNode()
@@ -35,7 +35,7 @@ func TestALogWithoutSomeNodes(t *testing.T) {
 	}
 }
 
-// Scripts give --from a number that begins with 0 and grows.
+// Scripts pass --from an increasing number that starts at 0.
 func TestLogsFromAnyNumber(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_798_131_600_000)

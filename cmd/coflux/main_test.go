@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	if filepath.Base(os.Args[0]) != "coflux" { // the tests, not a command of a script
-		time.Local = time.UTC // what is printed does not depend on the machine
+		time.Local = time.UTC // makes output independent of the machine
 		// The tests wait for other processes most of the time.
 		if err := flag.Set("test.parallel", "6"); err != nil {
 			panic(err)
@@ -70,7 +70,7 @@ func TestScripts(t *testing.T) {
 					ts.Fatalf("status %d: %v", got, args[1:])
 				}
 			},
-			// asked FILE writes what the node was asked to do.
+			// asked FILE writes the changes requested of the node to FILE.
 			"asked": func(ts *testscript.TestScript, _ bool, args []string) {
 				n := ts.Value(key{}).(*fakeNode)
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(n.report(t)), 0o600))
@@ -79,7 +79,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// terminalApp is an app on a terminal of the given height.
+// terminalApp returns an app on a terminal of the given height.
 func terminalApp(n *fakeNode, height int) (a *app, stdout, stderr *bytes.Buffer) {
 	stdout, stderr = &bytes.Buffer{}, &bytes.Buffer{}
 	a = &app{
@@ -96,7 +96,7 @@ func terminalApp(n *fakeNode, height int) (a *app, stdout, stderr *bytes.Buffer)
 	return a, stdout, stderr
 }
 
-// plainText drops the escapes.
+// plainText returns s without escape sequences.
 func plainText(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
@@ -183,7 +183,7 @@ func TestTreeLines(t *testing.T) {
 	}
 }
 
-// An attempt that follows a failure says after what it comes, and when it is due.
+// A retry shows the failure that preceded it, and when it is due.
 func TestTreeOfRetries(t *testing.T) {
 	t.Parallel()
 	failure := strings.Replace(valueError, `"retry":null`, `"retry":2`, 1)
@@ -220,7 +220,7 @@ func TestALossIsSaidInWords(t *testing.T) {
 	}
 }
 
-// Ctrl-C leaves the run alone, and says how to watch it again and how to stop it.
+// Ctrl-C leaves the run running, and prints how to watch it again and how to cancel it.
 func TestAnInterruptedWaitSaysWhatToDo(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

@@ -47,7 +47,7 @@ func (b *lockedBuffer) String() string {
 	return b.text.String()
 }
 
-// TestDevStaysUp starts a mesh, uses it as the printed lines say, and ends it as Ctrl-C does.
+// TestDevStaysUp starts a mesh, follows the printed instructions, and stops it as Ctrl-C does.
 func TestDevStaysUp(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -73,15 +73,15 @@ func TestDevStaysUp(t *testing.T) {
 	}
 }
 
-// plainApp is an app without a terminal and without environment.
+// plainApp returns an app with no terminal and no environment variables.
 func plainApp() (a *app, out, errs *lockedBuffer) {
 	out, errs = &lockedBuffer{}, &lockedBuffer{}
 	return &app{stdout: out, stderr: errs, env: func(string) (string, bool) { return "", false }, now: time.Now,
 		size: func() (int, int) { return 80, 24 }}, out, errs
 }
 
-// waitForHost waits until dev says that the mesh is up, and returns the first node's address. If
-// the mesh does not start, dev gives up by itself.
+// waitForHost waits until dev reports that the mesh is up, and returns the first node's address. If
+// the mesh does not start, dev exits on its own.
 func waitForHost(t *testing.T, ended <-chan int, out, errs *lockedBuffer) string {
 	t.Helper()
 	for !strings.Contains(out.String(), "Ctrl-C stops them.") {
@@ -98,7 +98,7 @@ func waitForHost(t *testing.T, ended <-chan int, out, errs *lockedBuffer) string
 	return host[1]
 }
 
-// useMesh runs each reading command, and one run.
+// useMesh runs each read-only command and submits one run.
 func useMesh(t *testing.T, host string) {
 	t.Helper()
 	id := strings.TrimSpace(run(t, host, "submit", "flows/add", "1", "2.5"))

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// fakeRemoval removes the node beta when it is asked for the fourth time, and knows no other node.
+// fakeRemoval returns a handler that removes the node beta on the fourth request, and treats all
+// other nodes as unknown.
 func fakeRemoval() http.HandlerFunc {
 	var asked atomic.Int32
 	return func(w http.ResponseWriter, r *http.Request) {

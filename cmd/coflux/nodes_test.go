@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestVersionsThatDiffer are mentioned; a program that only gossips, and holds no state, is not.
+// TestVersionsThatDiffer checks that version differences are reported, except for a program that
+// only gossips and holds no state.
 func TestVersionsThatDiffer(t *testing.T) {
 	t.Parallel()
 	nodes := []client.Node{{Name: "a", Role: "leader", Version: "0.1.0"}, {Name: "b", Role: "voter", Version: "0.1.0"}, {Name: "c", Role: "none", Version: "0.2.0"}}

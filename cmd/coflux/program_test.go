@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A printed command names the node unless the settings lead there anyway.
+// A printed command names the node, unless the settings already select it.
 func TestPrintedCommandsNameTheNode(t *testing.T) {
 	t.Parallel()
 	login := savedContexts{Current: "a:7777", Contexts: map[string]savedContext{"a:7777": {URL: "https://a:7777"}}}

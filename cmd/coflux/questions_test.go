@@ -13,9 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// asking is a node at which the run R1 asks one question, R1/i1, until it is answered with a
-// boolean.
-func asking(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
+// promptingNode starts a node on which the run R1 has one prompt, R1/i1, that stays open until it
+// is answered with a boolean.
+func promptingNode(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
 	t.Helper()
 	answered := make(chan struct{})
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -51,11 +51,11 @@ func asking(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
 	return a, stderr, c
 }
 
-// A run that waits for a person says so where there is no terminal, once, with the command that
-// answers.
+// Without a terminal, a run that waits for user input is reported once, with the command that
+// responds to it.
 func TestWaitSaysWhatIsAsked(t *testing.T) {
 	t.Parallel()
-	a, stderr, c := asking(t)
+	a, stderr, c := promptingNode(t)
 	told := make(chan struct{})
 	a.stderr = writerFunc(func(p []byte) (int, error) {
 		if n, err := stderr.Write(p); !strings.Contains(string(p), "inputs respond") {
@@ -77,10 +77,10 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// On a terminal the question is asked there and then; what does not fit is asked again.
+// On a terminal the prompt is shown inline, and repeated after an invalid answer.
 func TestTerminalAsks(t *testing.T) {
 	t.Parallel()
-	a, _, c := asking(t)
+	a, _, c := promptingNode(t)
 	typed := []string{"perhaps\n", "y\n"}
 	a.readLine = func() (string, error) {
 		text := typed[0]
@@ -103,8 +103,8 @@ func TestTerminalAsks(t *testing.T) {
 	}
 }
 
-// A terminal of macOS or Windows, where the questions of runs are not answered in place, can
-// confirm what changes several runs.
+// A macOS or Windows terminal, where run prompts are not answered inline, can still confirm
+// commands that change several runs.
 func TestTerminalConfirms(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

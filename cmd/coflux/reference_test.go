@@ -31,7 +31,7 @@ func TestReference(t *testing.T) {
 	var out strings.Builder
 	out.WriteString(referenceHead + reference.Flags(flaghelp.Visible((&globalOptions{}).flags())))
 	var groups []string
-	shown := map[string]bool{} // long texts
+	shown := map[string]bool{} // long help texts already written
 	for _, c := range commands() {
 		if word, _, _ := strings.Cut(c.name, " "); !c.hidden && !slices.Contains(groups, word) {
 			groups = append(groups, word)

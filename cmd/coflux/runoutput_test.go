@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A node that stops sending lines does not make the rest of the output disappear without a word.
+// If a node stops sending log lines, the command reports that output is missing.
 func TestMissingOutputIsTold(t *testing.T) {
 	t.Parallel()
 	other := newFakeNode()

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// What editors add to a value is left out. What people may not see is stored, and named.
+// Characters that editors add to a value are stripped. Characters that users may not see are stored
+// and reported.
 func TestSecretAsItIsSaved(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ given, want, named string }{

@@ -15,7 +15,7 @@ import (
 
 const noNode = "no node serves the task steps/clean in this workspace: deploy it, or start one with --repo steps. If it has the module, 'coflux nodes' says why that cannot be imported"
 
-// What no node can take is said where people wait, after a while and once.
+// A step that no node can run is reported to the waiting user once, after a delay.
 func TestStuckSteps(t *testing.T) {
 	t.Parallel()
 	step := func(number int, reason string) *client.Step {

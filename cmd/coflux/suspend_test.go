@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 )
 
-// A step that is suspended, or recurs, is no failure, in the tree as in the lines of dev.
+// A suspended or recurring step is not shown as a failure, either in the tree or in the output of
+// dev.
 func TestSuspendedSteps(t *testing.T) {
 	t.Parallel()
 	suspended, recurred := `{"type":"suspended","createdBy":null,"successor":2}`, `{"type":"recurred","createdBy":null,"successor":2}`

@@ -15,7 +15,7 @@ func TestTagsOf(t *testing.T) {
 		{nil, map[string][]string{}},
 		{[]string{"gpu"}, map[string][]string{"gpu": {"true"}}},
 		{[]string{"region:eu", " region:us;gpu ", ""}, map[string][]string{"region": {"eu", "us"}, "gpu": {"true"}}},
-		{[]string{":a", "b:"}, map[string][]string{"": {"a"}, "b": {""}}}, // refused by the node, in its words
+		{[]string{":a", "b:"}, map[string][]string{"": {"a"}, "b": {""}}}, // left for the node to refuse
 	} {
 		if diff := cmp.Diff(tt.want, parseTags(tt.items)); diff != "" {
 			t.Errorf("%q: %s", tt.items, diff)

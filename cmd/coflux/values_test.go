@@ -14,7 +14,7 @@ import (
 
 func decodeJSON(text string, v any) error { return json.Unmarshal([]byte(text), v) }
 
-// What is printed is JSON, whatever the value holds, in the form that valuesHelp documents.
+// The output is JSON for any value, in the form that valuesHelp documents.
 func TestValuesAreJSON(t *testing.T) {
 	t.Parallel()
 	name := "n"

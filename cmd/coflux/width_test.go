@@ -9,16 +9,15 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 )
 
-// views are the commands that show something of the mesh. What a run printed or returned is not
-// broken, so that it can be copied.
+// views are the commands that display mesh state. A run's output and result are not wrapped, so
+// that they can be copied.
 var views = []string{
 	"", "runs", "runs --status failed", "runs inspect Rgood", "runs inspect Rwait", "workflows", "workflows inspect my_workflow", "queue --no-watch", "inputs", "manifests",
 	"schedules", "schedules inspect nightly", "nodes", "sessions", "deployments", "workspaces", "concurrency", "secrets", "tokens", "issuers", "alerts", "audit", "history",
 	"contexts", "why Rgood",
 }
 
-// On a terminal, no line is wider than it: of the views, of all help texts, and of what is said of
-// mistakes.
+// No line of a view, help text or error message is wider than the terminal.
 func TestNothingIsTooWide(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

@@ -9,7 +9,7 @@ func TestTypicalAppends(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
-		took []time.Duration // the last ones, after 20 that took 2 ms
+		took []time.Duration // the latest appends, after 20 that took 2 ms
 		want time.Duration
 	}{
 		"fast":                    {nil, 2 * ms},

@@ -14,8 +14,8 @@ import (
 
 var keyTerm = []byte("CurrentTerm")
 
-// written makes a log with a term and k entries.
-func written(t testing.TB, k int) (file string) {
+// writeLog creates a log with a term and k entries.
+func writeLog(t testing.TB, k int) (file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "log.db")
 	if err := Create(file); err != nil {
@@ -35,8 +35,8 @@ func written(t testing.TB, k int) (file string) {
 	return file
 }
 
-// readWhole reads a log of written(k). It returns the damage that was found, and fails if anything
-// else is wrong.
+// readWhole reads a log created by writeLog. It returns any damage found, and fails the test on any
+// other error.
 func readWhole(t *testing.T, file string, k int) *DamageError {
 	t.Helper()
 	err := readAll(t, file, k)
@@ -71,10 +71,10 @@ func readAll(t *testing.T, file string, k int) error {
 	return nil
 }
 
-// mustNotice fails unless the damage that change does to a log is noticed.
-func mustNotice(t *testing.T, k int, change func(raw []byte)) {
+// mustDetect fails the test unless the damage that change does to a log is detected.
+func mustDetect(t *testing.T, k int, change func(raw []byte)) {
 	t.Helper()
-	file := written(t, k)
+	file := writeLog(t, k)
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func mustNotice(t *testing.T, k int, change func(raw []byte)) {
 
 func TestFlippedStableValueIsNoticed(t *testing.T) {
 	t.Parallel()
-	file := written(t, 5)
+	file := writeLog(t, 5)
 	s, err := Open(file, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestFlippedStableValueIsNoticed(t *testing.T) {
 func TestTruncatedLogIsNoticed(t *testing.T) {
 	t.Parallel()
 	for _, part := range []int64{4, 2} {
-		file := written(t, 200)
+		file := writeLog(t, 200)
 		info, err := os.Stat(file)
 		if err != nil {
 			t.Fatal(err)
@@ -125,10 +125,10 @@ func TestTruncatedLogIsNoticed(t *testing.T) {
 	}
 }
 
-// Damage anywhere in the file is named, or changes nothing that is read. Nothing panics.
+// Damage anywhere in the file is either reported or has no effect on what is read. Nothing panics.
 func TestRandomDamageIsNeverBelieved(t *testing.T) {
 	t.Parallel()
-	good, err := os.ReadFile(written(t, 100))
+	good, err := os.ReadFile(writeLog(t, 100))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,18 +160,19 @@ func TestRandomDamageIsNeverBelieved(t *testing.T) {
 	t.Logf("%d of 300 damages lay where something is kept, and were noticed", noticed)
 }
 
-// bbolt silently goes back by one commit if its newer meta is damaged.
+// bbolt silently rolls back one commit if its newer meta page is damaged.
 func TestFlippedMetaIsNoticed(t *testing.T) {
 	t.Parallel()
 	for meta := range 2 {
-		mustNotice(t, 10, func(raw []byte) { raw[meta*os.Getpagesize()+boltHeader+20] ^= 1 })
+		mustDetect(t, 10, func(raw []byte) { raw[meta*os.Getpagesize()+boltHeader+20] ^= 1 })
 	}
 }
 
-// A page that has forgotten its last entry looks like the page before that entry came.
+// A page that has lost its last entry is indistinguishable from the page before that entry was
+// added.
 func TestForgottenEntryIsNoticed(t *testing.T) {
 	t.Parallel()
-	mustNotice(t, 100, func(raw []byte) {
+	mustDetect(t, 100, func(raw []byte) {
 		forgot := 0
 		for at := 2 * os.Getpagesize(); at < len(raw); at += os.Getpagesize() {
 			p := raw[at : at+os.Getpagesize()]

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// A store knows its digests at the latest indexes, those since the snapshot that it was restored
-// from.
+// A store keeps the digests of its latest indexes, back to the snapshot that it was restored from.
 func TestDigestAt(t *testing.T) {
 	t.Parallel()
 	s, restored := New(), New()

@@ -15,8 +15,8 @@ import (
 
 var update = flag.Bool("update", false, "write golden files anew")
 
-// goldenRows holds a row of each table with every field set. The encodings are forever: a log or a
-// snapshot that was written once must stay readable, and give the same digest.
+// goldenRows returns a row of each table with every field set. The encodings are permanent: every
+// log or snapshot ever written must stay readable and produce the same digest.
 func goldenRows() []Row {
 	group, retry, limit, age := 3, true, 4, int64(5)
 	value := Value{Data: []byte(`"x"`), BlobKey: "ab", Size: 5,
@@ -107,14 +107,14 @@ func goldenRows() []Row {
 	}
 }
 
-// schema3Rows follow laterRows.
+// schema3Rows returns the rows that follow laterRows.
 func schema3Rows() []Row {
 	return []Row{
 		&Observations{Run: "R1", Step: 1, Attempt: 2, Number: 3, More: true, List: []Observation{{ID: 4, Kind: ObservedFailure, Key: "R1:2:1", Value: 5, Call: "ab#0", Request: 6}}},
 	}
 }
 
-// laterRows follow goldenRows. They may need schema 2.
+// laterRows returns the rows that follow goldenRows. They may need schema 2.
 func laterRows() []Row {
 	return []Row{
 		&Setting{Name: "schema", Value: 2, Release: "0.1.0"},
@@ -161,7 +161,7 @@ func golden(t *testing.T, name, now string) string {
 func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var now strings.Builder
-	tables := map[Table]bool{TableMeta: true} // written by Apply alone
+	tables := map[Table]bool{TableMeta: true} // written only by Apply
 	for _, r := range slices.Concat(goldenRows(), laterRows(), schema3Rows()) {
 		body, err := encode(r)
 		if err != nil {
@@ -225,7 +225,7 @@ func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 	}
 }
 
-// The numbers of tables and enumerations are written into logs: they never change their meaning.
+// The numbers of tables and enumerations are stored in logs, so their meaning must never change.
 func TestNumbersAreForEver(t *testing.T) {
 	t.Parallel()
 	var now strings.Builder

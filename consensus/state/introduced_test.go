@@ -86,7 +86,7 @@ func TestReleasedSchemasAreFrozen(t *testing.T) {
 	}
 }
 
-// olderExecution is one of a version that knows fewer fields.
+// olderExecution is an execution row as defined by a version with fewer fields.
 type olderExecution struct {
 	rowCommon
 	Run       string     `codec:"r"`

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Every table is one of runs, or is known not to be: a new one must not be forgotten when runs are
-// packed.
+// Every table is explicitly classified as belonging to runs or not, so that a new table is not
+// overlooked when runs are packed.
 func TestEveryTableIsOfRunsOrNot(t *testing.T) {
 	t.Parallel()
 	others := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
@@ -99,7 +99,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 		}
 	}
 	before := s.View()
-	check(old) // before any
+	check(old) // before any pack
 	check(before, "R1 P1 true false", "R2 P1 false true", "R22 P1 true false", "R3 P1 true false", "R4 P2 true false")
 	commit(t, s, 3, func(tx *Tx) error { // merged, without R3
 		tx.Delete(tx.Pack("P1"))
@@ -112,7 +112,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 	if n := len(s.packed.packs); n != 3 {
 		t.Errorf("%d packs are remembered, of which one is there", n)
 	}
-	commit(t, s, 4, put(&Pack{ID: "P4", Workspace: "W", Runs: Lines("R6")})) // in the place of one that is gone
+	commit(t, s, 4, put(&Pack{ID: "P4", Workspace: "W", Runs: Lines("R6")})) // reuses the slot of a deleted pack
 	if n := len(s.packed.packs); n != 3 || find(s.View(), "R6") != "P4 true false" {
 		t.Errorf("%d packs are remembered, R6 is in %q", n, find(s.View(), "R6"))
 	}
@@ -128,7 +128,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 	check(restored.View(), "R1 P3 true false", "R2 P3 false true", "R22 P3 true false", "R4 P3 true false")
 }
 
-// All that a row can name is found: a row of each table with every text field set names its blobs.
+// Every blob key is found in a row of each table that has all its string fields set.
 func TestBlobKeysAreAllFound(t *testing.T) {
 	t.Parallel()
 	for _, r := range goldenRows() {
@@ -150,7 +150,7 @@ func TestBlobKeysAreAllFound(t *testing.T) {
 	}
 }
 
-// countKeys counts by the text that the fields have in goldenRows.
+// countKeys counts blob keys, which it recognizes by their values in goldenRows.
 func countKeys(v reflect.Value, n *int) {
 	switch v.Kind() {
 	case reflect.Pointer:

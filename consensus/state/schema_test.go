@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// later are the formats of a version that does not exist yet.
-var later = Formats{
+// futureFormats lists the formats of a hypothetical future version.
+var futureFormats = Formats{
 	{Schema: 2, Release: "0.2.0", What: "hits", Table: TableHits},
 	{Schema: 3, Release: "0.3.0", What: "the memo of a run", Table: TableRuns, Field: "Memo"},
 }
 
-// TestIntroducedIsComplete: a row that names nothing real would gate nothing.
+// A row of Introduced must name something that exists, or it would gate nothing.
 func TestIntroducedIsComplete(t *testing.T) {
 	t.Parallel()
 	numbers := map[int]string{}
@@ -44,12 +44,12 @@ func hasField(row Row, path string) bool {
 }
 
 func raise(to int) func(*Tx) error {
-	return put(&Setting{Name: SettingSchema, Value: int64(to), Release: later.Release(to)})
+	return put(&Setting{Name: SettingSchema, Value: int64(to), Release: futureFormats.Release(to)})
 }
 
 func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 	t.Parallel()
-	s := NewWith(later)
+	s := NewWith(futureFormats)
 	refused := func(schema int, rows ...Row) {
 		t.Helper()
 		sc := s.Scratch()
@@ -64,16 +64,15 @@ func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 	commit(t, s, 1, raise(2))
 	commit(t, s, 1, put(&Hit{Parent: "R1:1:1"}))
 	refused(3, &Run{ID: "R1", Memo: true})
-	commit(t, s, 1, func(tx *Tx) error { // raised with the first use
+	commit(t, s, 1, func(tx *Tx) error { // raised on first use
 		return errors.Join(raise(3)(tx), put(&Run{ID: "R1", Memo: true})(tx))
 	})
 }
 
-// TestOlderVersionStopsBeforeTheNewFormats: it changes nothing, and goes on where it stopped once
-// it has been upgraded.
+// An older version stops without changing anything, and resumes from there once it is upgraded.
 func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	t.Parallel()
-	now, old := NewWith(later), NewWith(later[:1])
+	now, old := NewWith(futureFormats), NewWith(futureFormats[:1])
 	apply := func(data []byte) error {
 		t.Helper()
 		before, digest := old.Digest()
@@ -105,7 +104,7 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 			t.Errorf("%s of an unknown table: %v", what, err)
 		}
 	}
-	old.formats = later
+	old.formats = futureFormats
 	if err := apply(data); err != nil {
 		t.Errorf("after the upgrade: %v", err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// commit tries the decision, proposes it to itself and applies it.
+// commit runs decide on a scratch state and applies the resulting entry to s.
 func commit(t *testing.T, s *Store, now int64, decide func(*Tx) error) []byte {
 	t.Helper()
 	sc := s.Scratch()
@@ -384,26 +384,26 @@ func TestRowLeavesTheIndexesItNoLongerBelongsTo(t *testing.T) {
 	}
 }
 
-// observed notes what an Observer is told.
-type observed struct {
+// recordingObserver is an Observer that records its calls.
+type recordingObserver struct {
 	changes  []string
 	restored int
 }
 
-func (o *observed) Applied(v *View, changed []ExecutionChange) {
+func (o *recordingObserver) Applied(v *View, changed []ExecutionChange) {
 	for _, c := range changed {
 		o.changes = append(o.changes, fmt.Sprintf("%d: %v -> %v", v.Index(), c.Before != nil, c.After != nil))
 	}
 }
 
-func (o *observed) Restored(v *View) {
+func (o *recordingObserver) Restored(v *View) {
 	for range v.Open() {
 		o.restored++
 	}
 }
 
 func TestObserverSeesExecutions(t *testing.T) {
-	s, o := New(), &observed{}
+	s, o := New(), &recordingObserver{}
 	s.Observe(o)
 	commit(t, s, 1, put(exec("R1", 1), &Run{ID: "R1"}))
 	commit(t, s, 2, put(exec("R1", 1)))

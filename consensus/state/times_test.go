@@ -5,12 +5,11 @@ import (
 	"testing"
 )
 
-// TestEveryTimeIsKnown: a new field that says when something has happened must be known to
-// NotAfter.
+// Every new field that holds the time of a past event must be handled by NotAfter.
 func TestEveryTimeIsKnown(t *testing.T) {
 	t.Parallel()
-	// Numbers that are no times, times that may lie in the future, and times that the scheduler
-	// turns back itself.
+	// Numbers that are not times, times that may be in the future, and times that the scheduler
+	// adjusts itself.
 	others := map[string]bool{
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "Opens": true,
 		"Under": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "Expects": true,

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// dump is all that the indexes of a view say, in order.
+// dump returns the contents of all indexes of v, in order.
 func dump(v *View) (lines []string) {
 	for _, s := range specs {
 		for _, name := range append([]string{"id"}, names(s)...) {
@@ -47,8 +47,9 @@ func churn(tx *Tx, random *rand.Rand) {
 	}
 }
 
-// A decision that is refused, or panics, leaves everything as it was, whatever it did, also for an
-// iterator in it; one that is kept gives each row the one place in each index that its keys say.
+// A decision that is refused or panics is rolled back completely, including for an iterator opened
+// in it. After a successful one, each row appears once in each index, at the position that its keys
+// determine.
 func TestDecisionsAreKeptOrUndone(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("refused")
@@ -100,13 +101,13 @@ func TestDecisionsAreKeptOrUndone(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			wholly(t, s.View())
+			checkIndexes(t, s.View())
 		}
 	}
 }
 
-// wholly holds all indexes against the rows.
-func wholly(t *testing.T, v *View) {
+// checkIndexes verifies all indexes against the rows.
+func checkIndexes(t *testing.T, v *View) {
 	t.Helper()
 	for _, s := range specs {
 		for _, ix := range s.indexes {
@@ -128,8 +129,7 @@ func wholly(t *testing.T, v *View) {
 	}
 }
 
-// Readers of one state are not disturbed by what becomes of it, nor by a leader that tries
-// something on it.
+// A view is unaffected by later commits and by a leader's tentative changes.
 func TestViewsStayAsTheyAre(t *testing.T) {
 	t.Parallel()
 	s := New()

@@ -78,7 +78,7 @@ func drain[T any](rows func(func(T) bool)) {
 	}
 }
 
-// A wait ends with the change and with nothing else, and leaves nothing behind.
+// A wait ends only on the change, and leaks nothing.
 func TestWaitersAreWoken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New()

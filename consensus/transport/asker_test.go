@@ -16,7 +16,7 @@ type greeting struct {
 	Text string `json:"text,omitempty"`
 }
 
-// A frame that is too long, or is none, ends the connection and nothing else.
+// An oversized or malformed frame closes the connection and has no other effect.
 func TestAnswererSurvivesNonsense(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -52,8 +52,8 @@ func TestAnswererSurvivesNonsense(t *testing.T) {
 	})
 }
 
-// Anything that arrives at a peer port is refused or read. Nothing panics, and nothing large is
-// made of little.
+// Any input on a peer port is either refused or parsed. Nothing panics, and small input causes no
+// large allocation.
 func FuzzReadFrame(f *testing.F) {
 	var good bytes.Buffer
 	if err := writeNumbered(&good, 7, greeting{Text: "hello"}); err != nil {
@@ -73,7 +73,7 @@ func FuzzReadFrame(f *testing.F) {
 		}
 		var buf bytes.Buffer
 		if err := writeNumbered(&buf, seq, g); err != nil {
-			return // escapes made it longer than a frame may be
+			return // escaping made it exceed the frame size limit
 		}
 		seqAgain, object, err := readNumbered(&buf)
 		var again greeting

@@ -32,8 +32,8 @@ func TestSecretAsText(t *testing.T) {
 	}
 }
 
-// Only nodes of this mesh get in, whatever a stranger shows, and the others learn nothing that lets
-// them call another time.
+// Only nodes of this mesh are admitted, whatever certificate a client presents. Other clients learn
+// nothing that lets them connect later.
 func TestStrangersStayOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestStrangersStayOut(t *testing.T) {
 				if c.change != nil {
 					c.change(config)
 				}
-				if in := enters(t, n, m, proto, config); in != c.in {
+				if in := isAdmitted(t, n, m, proto, config); in != c.in {
 					t.Errorf("%s, %s: let in: %t", c.who, proto, in)
 				}
 			}
@@ -90,8 +90,8 @@ func TestStrangersStayOut(t *testing.T) {
 	})
 }
 
-// enters reports whether a connection gets through the mux.
-func enters(t *testing.T, n *memnet.Net, m *Mux, proto string, config *tls.Config) bool {
+// isAdmitted reports whether a connection gets through the mux.
+func isAdmitted(t *testing.T, n *memnet.Net, m *Mux, proto string, config *tls.Config) bool {
 	t.Helper()
 	raw, err := n.Host("b").Dial(t.Context(), m.Addr().String())
 	if err != nil {
@@ -121,7 +121,7 @@ func certificate(t *testing.T, c *Credentials) *tls.Certificate {
 	return cert
 }
 
-// selfSigned names a node, as those of the mesh do.
+// selfSigned returns a self-signed certificate that names a node, as the mesh's certificates do.
 func selfSigned(t *testing.T) *tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -137,8 +137,8 @@ func selfSigned(t *testing.T) *tls.Certificate {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// A caller does not speak with another node or mesh than the one it means. What is no TLS ends
-// without an answer.
+// A caller talks only to the intended node and mesh. A connection that does not use TLS is closed
+// without a response.
 func TestCallersKnowWhomTheyMean(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -178,7 +178,7 @@ func TestCallersKnowWhomTheyMean(t *testing.T) {
 	})
 }
 
-// Connections that say nothing give way to others.
+// Silent connections are evicted to make room for others.
 func TestStrangersAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -207,7 +207,7 @@ func TestStrangersAreBounded(t *testing.T) {
 	})
 }
 
-// A notice gives a server one request and nothing that follows it.
+// A notice delivers exactly one request to the server, and none of the data that follows it.
 func TestNotice(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

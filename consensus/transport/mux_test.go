@@ -92,8 +92,7 @@ func TestMuxClosesStrangers(t *testing.T) {
 	})
 }
 
-// Connections that are never accepted, such as those of Raft to a passive voter, leave nothing
-// behind.
+// Connections that are never accepted, such as Raft's connections to a passive voter, do not leak.
 func TestUntakenConnectionsAreForgotten(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -27,9 +27,9 @@ func TestSecretsAsText(t *testing.T) {
 	}
 }
 
-// TestReplacedSecret has two nodes take the steps of a replacement one after the other. They always
-// understand each other, and afterwards the old secret neither opens a connection nor keeps one
-// open.
+// TestReplacedSecret takes two nodes through the steps of a secret rotation, one after the other.
+// They can communicate throughout, and afterwards the old secret neither opens a connection nor
+// keeps one open.
 func TestReplacedSecret(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestReplacedSecret(t *testing.T) {
 			t.Errorf("a connection that was proved by the old secret is still open: %v", err)
 		}
 		if conn, err := call(credentials(t, "thief")); err == nil {
-			_ = conn.SetReadDeadline(time.Now().Add(time.Second)) // TLS 1.3 tells the caller of the refusal after its handshake
+			_ = conn.SetReadDeadline(time.Now().Add(time.Second)) // in TLS 1.3 the client sees the refusal after its handshake
 			if _, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 				t.Errorf("the old secret still opens the door: %v", err)
 			}
@@ -79,8 +79,8 @@ func isTimeout(err error) bool {
 	return ok && timeout.Timeout()
 }
 
-// FuzzNotice: anything that reaches the peer port can send a notice. Only one that a node of the
-// mesh has made is taken.
+// Anything that can reach the peer port can send a notice. Only notices from a node of the mesh are
+// accepted.
 func FuzzNotice(f *testing.F) {
 	self := credentials(f, "a")
 	good := testSecret.Notice("a", []byte("POST /v1/gone"))

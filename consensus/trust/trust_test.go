@@ -33,8 +33,8 @@ func TestSameSecretSameAuthority(t *testing.T) {
 	}
 }
 
-// shake connects a client and a server in memory and returns what each of them says.
-func shake(client, server *tls.Config) (clientErr, serverErr error) {
+// handshake connects a client and a server in memory and returns their errors.
+func handshake(client, server *tls.Config) (clientErr, serverErr error) {
 	a, b := net.Pipe()
 	defer a.Close()
 	s := tls.Server(b, server)
@@ -67,8 +67,8 @@ func TestPinned(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, _ := shake(Pinned(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}})
-		if strict, _ := shake(PinnedNode(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}}); (got == nil) != c.ok || (strict == nil) != c.ok {
+		got, _ := handshake(Pinned(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}})
+		if strict, _ := handshake(PinnedNode(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}}); (got == nil) != c.ok || (strict == nil) != c.ok {
 			t.Errorf("%s: the client says %v, and the joining node %v", name, got, strict)
 		}
 		if c.server != a && !errors.Is(got, ErrOtherMesh) {
@@ -173,7 +173,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// FuzzParseToken: strangers send tokens. What is taken as one is written in the same way again.
+// Tokens are untrusted input. A token that parses must round-trip.
 func FuzzParseToken(f *testing.F) {
 	f.Add(NewToken(APIPrefix, Fingerprint{7}).Text())
 	f.Add(NewToken(JoinPrefix, Fingerprint{}).Text())

@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// aloneInATest runs an agent against leaders that the test plays, in virtual time: each connection
-// that the agent opens comes out of the channel.
-func aloneInATest(t *testing.T, test func(t *testing.T, a *Agent, conns <-chan wire.Conn)) {
+// withFakeLeaders runs an agent in virtual time against leaders that the test simulates. Each
+// connection that the agent opens is sent on the channel.
+func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-chan wire.Conn)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -40,10 +40,10 @@ func aloneInATest(t *testing.T, test func(t *testing.T, a *Agent, conns <-chan w
 	})
 }
 
-// A reader that goes on while hello is on its way would wait forever if the leader did not hear of
-// it.
+// A reader that advances while hello is in flight would wait forever if the leader were not
+// informed.
 func TestAgentTellsWhatReadersWantedDuringHello(t *testing.T) {
-	aloneInATest(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
+	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		stays, leaves, begins := &execution{}, &execution{}, &execution{}
 		want := func(stream string, r *execution, item int64) {
 			a.mu.Lock()
@@ -76,9 +76,9 @@ func TestAgentTellsWhatReadersWantedDuringHello(t *testing.T) {
 	})
 }
 
-// A leader of an earlier term than one that was seen is refused.
+// The agent refuses a leader whose term is lower than one it has already seen.
 func TestAgentRefusesEarlierTerms(t *testing.T) {
-	aloneInATest(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
+	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		for _, term := range []uint64{5, 4, 5, 6} {
 			s := <-conns
 			testkit.Next(t, s, wire.IsHello)
@@ -95,7 +95,7 @@ func TestAgentRefusesEarlierTerms(t *testing.T) {
 	})
 }
 
-// holdingStore notes which blobs are leased anew.
+// holdingStore records which blob leases are renewed.
 type holdingStore struct {
 	BlobStore
 	held chan []string
@@ -103,10 +103,10 @@ type holdingStore struct {
 
 func (s holdingStore) Hold(_ context.Context, keys []string) error { s.held <- keys; return nil }
 
-// A result waits for contact for longer than the leases of its blobs last: they are renewed before
+// If a result waits for a connection until the leases of its blobs expire, they are renewed before
 // it is sent.
 func TestAgentHoldsTheBlobsOfWhatHasWaited(t *testing.T) {
-	aloneInATest(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
+	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		store := holdingStore{held: make(chan []string)}
 		a.mu.Lock()
 		a.Values.Blobs = store

@@ -14,14 +14,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// leaderEnd is the leader's end of the streams that an agent opens; the test is the leader.
+// leaderEnd is the leader's end of the streams that an agent opens. The test acts as the leader.
 type leaderEnd struct {
 	t       *testing.T
 	streams chan wire.Conn
 	now     wire.Conn
 }
 
-// hello takes the next stream and its first frame.
+// hello accepts the next stream and returns its first frame.
 func (l *leaderEnd) hello() *wire.Hello {
 	l.t.Helper()
 	l.now = <-l.streams
@@ -32,8 +32,8 @@ func (l *leaderEnd) hello() *wire.Hello {
 	return frames[0].Hello
 }
 
-// asked returns the next n requests of the stream.
-func (l *leaderEnd) asked(n int) (out []scheduler.Request) {
+// nextRequests returns the next n requests of the stream.
+func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 	l.t.Helper()
 	for len(out) < n {
 		frames, err := l.now.Recv(l.t.Context())
@@ -55,9 +55,9 @@ func (l *leaderEnd) asked(n int) (out []scheduler.Request) {
 	return out
 }
 
-// TestAgentRegistersBeforeItDeclares: in each workspace that it comes to serve the manifests are
-// there before the targets are, and a session that is refused is asked for again after a while, for
-// the workspace that was served before.
+// In each workspace that it starts to serve, the agent registers the manifests before it declares
+// the targets. A refused session is retried after a delay, for the workspace that was served
+// before.
 func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		declares := func(session string) {
 			t.Helper()
 			want := []scheduler.Request{&scheduler.RegisterManifests{Session: session, Modules: flows}, &scheduler.UpdateSession{Session: session, Targets: targets}}
-			if diff := cmp.Diff(want, l.asked(2)); diff != "" {
+			if diff := cmp.Diff(want, l.nextRequests(2)); diff != "" {
 				t.Error(diff)
 			}
 		}
@@ -96,7 +96,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 
 		a.Declare(targets, flows)
 		update := []scheduler.Request{&scheduler.UpdateSession{Session: first.Open.Session, Targets: targets}}
-		if diff := cmp.Diff(update, l.asked(1)); diff != "" {
+		if diff := cmp.Diff(update, l.nextRequests(1)); diff != "" {
 			t.Errorf("without a change: %s", diff)
 		}
 		targets = targets[:0:0]

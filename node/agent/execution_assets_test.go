@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newLoneExecution is an execution whose blobs lie in a directory.
+// newLoneExecution returns an execution whose blobs are stored in a directory.
 func newLoneExecution(t *testing.T) (*execution, string) {
 	t.Helper()
 	a, _ := newLoneAgent(t)
@@ -62,7 +62,7 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 	if err != nil || key != blob.KeyOf([]byte("content")) {
 		t.Fatal(key, err)
 	}
-	for range 2 { // the second time over the first
+	for range 2 { // the second download overwrites the first
 		if err := download(key, target); err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestWhatAnAssetConsistsOf(t *testing.T) {
 	}
 }
 
-// What was stored long before is leased anew: its lease may be over before the asset has a row.
+// The lease of a blob stored long ago is renewed, because it may expire before the asset has a row.
 func TestOldFilesOfAnAssetAreHeldAgain(t *testing.T) {
 	t.Parallel()
 	e, dir := newLoneExecution(t)

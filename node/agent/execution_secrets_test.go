@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// TestSettingsAreNoSecrets: a task cannot get the token of its worker by asking for it as a secret.
+// A task cannot get its worker's token by requesting it as a secret.
 func TestSettingsAreNoSecrets(t *testing.T) {
 	t.Setenv("COFLUX_TOKEN", "cflx_worker")
 	e := &execution{assign: &wire.Assign{Secrets: []wire.Secret{{Name: "COFLUX_TOKEN", Missing: "not set"}}}}

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// kept writes down what series keep and warn of.
+// seriesRecorder records the entries and warnings that series emit.
 type kept struct {
 	mu    sync.Mutex // guards lines
 	lines []string
@@ -46,8 +46,8 @@ func (k *kept) check(t *testing.T, want ...string) {
 
 func number(x float64) *float64 { return &x }
 
-// TestPointsAreThrottled: the first point goes out at once, within a window only the latest is kept
-// and goes out at its end; what waits goes out when the execution ends.
+// The first point is sent immediately. Within a window only the latest point is kept, and is sent
+// when the window ends. Pending points are flushed when the execution ends.
 func TestPointsAreThrottled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -77,8 +77,7 @@ func TestPointsAreThrottled(t *testing.T) {
 	})
 }
 
-// TestPlacesOfPoints: the first point says whether x is the time or given; what was given must
-// rise.
+// The first point determines whether x is the time or explicit. Explicit values must increase.
 func TestPlacesOfPoints(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

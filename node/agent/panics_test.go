@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// An execution with which the node runs into a bug fails, whether that is at its start or at what
-// it asks for. The agent goes on.
+// A panic in the node fails the execution, whether it happens at the start or while handling one of
+// the execution's requests. The agent keeps running.
 func TestPanicAtAnExecution(t *testing.T) {
 	t.Parallel()
 	a, r := newLoneAgent(t)

@@ -16,8 +16,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// knowing is an execution that knows secrets, of an agent with blobs in memory.
-func knowing(t *testing.T, secrets ...string) *execution {
+// executionWithSecrets returns an execution that has the given secrets, on an agent with in-memory
+// blobs.
+func executionWithSecrets(t *testing.T, secrets ...string) *execution {
 	t.Helper()
 	v, err := vault.New(make([]byte, 32))
 	if err != nil {
@@ -30,8 +31,8 @@ func knowing(t *testing.T, secrets ...string) *execution {
 	return e
 }
 
-// TestValuesWithSecrets: people see the values without the secrets, and tasks get them as they
-// were. A task that gets one hides its secrets too.
+// Users see values with the secrets masked, and tasks receive the originals. A task that receives
+// such a value masks its secrets too.
 func TestValuesWithSecrets(t *testing.T) {
 	t.Parallel()
 	const canary = "canary-7391"
@@ -50,7 +51,7 @@ func TestValuesWithSecrets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			giver, taker := knowing(t, canary, "12345678"), knowing(t)
+			giver, taker := executionWithSecrets(t, canary, "12345678"), executionWithSecrets(t)
 			kept, err := giver.storeValue(t.Context(), &v)
 			if err != nil {
 				t.Fatal(err)
@@ -78,16 +79,16 @@ func TestValuesWithSecrets(t *testing.T) {
 		})
 	}
 	plain := pyexec.Inline(json.RawMessage(`{"a":1}`))
-	if kept, err := knowing(t, canary).storeValue(t.Context(), &plain); err != nil || kept.Sealed != nil || string(kept.Data) != `{"a":1}` {
+	if kept, err := executionWithSecrets(t, canary).storeValue(t.Context(), &plain); err != nil || kept.Sealed != nil || string(kept.Data) != `{"a":1}` {
 		t.Errorf("%+v, %v", kept, err)
 	}
 }
 
-// TestValuesInForeignFiles: where secrets are looked for, too, a task's file is read with the
-// rights of the task's user.
+// A task's file is read with the permissions of the task's user, even when it is scanned for
+// secrets.
 func TestValuesInForeignFiles(t *testing.T) {
 	t.Parallel()
-	e := knowing(t, "canary-7391")
+	e := executionWithSecrets(t, "canary-7391")
 	refused := func(path string) {
 		t.Helper()
 		fragment, _ := json.Marshal([]any{"fragment", state.FormatExact, path, 1, nil})
@@ -99,7 +100,7 @@ func TestValuesInForeignFiles(t *testing.T) {
 	}
 	refused(os.DevNull)
 	if os.Getuid() != 0 {
-		return // other users are known to root alone
+		return // only root can act as another user
 	}
 	file := filepath.Join(t.TempDir(), "mesh-secret")
 	if err := os.WriteFile(file, []byte(`"canary-7391"`), 0o600); err != nil {
@@ -112,7 +113,7 @@ func TestValuesInForeignFiles(t *testing.T) {
 func TestErrorsWithSecrets(t *testing.T) {
 	t.Parallel()
 	const canary = "canary-7391"
-	e := knowing(t, canary)
+	e := executionWithSecrets(t, canary)
 	given := &pyexec.Error{Type: "E", Message: "no " + canary, Exact: base64.StdEncoding.EncodeToString([]byte(canary)),
 		Frames: []pyexec.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("` + canary + `")`}}}
 	got, err := e.result(pyexec.Result{Error: given})

@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// slowRunner takes a moment to start an execution: during runs while it does.
+// slowRunner is a runner that calls during while it starts an execution.
 type slowRunner struct {
 	during func(id string)
 
@@ -64,7 +64,8 @@ func newLoneAgent(t *testing.T) (*Agent, *slowRunner) {
 	return a, r
 }
 
-// More calls than a stream can hold wait for a leader: the next stream brings them all, in order.
+// If more calls wait for a leader than a stream can queue, the next stream delivers them all, in
+// order.
 func TestManyAsksReachTheNextLeader(t *testing.T) {
 	t.Parallel()
 	const many = 3 * wire.MaxQueuedFrames
@@ -95,8 +96,7 @@ func TestManyAsksReachTheNextLeader(t *testing.T) {
 	}
 }
 
-// An execution is cancelled while its process is only being made: the process is killed all the
-// same.
+// If an execution is cancelled while its process is still starting, the process is killed anyway.
 func TestAbortWhileStarting(t *testing.T) {
 	t.Parallel()
 	a, r := newLoneAgent(t)
@@ -109,7 +109,7 @@ func TestAbortWhileStarting(t *testing.T) {
 	}
 }
 
-// The process is gone before the turn of its result came: its file is released only then.
+// If the process exits before its result is handled, the result file is not released until then.
 func TestResultFileOutlivesTheProcess(t *testing.T) {
 	t.Parallel()
 	a, r := newLoneAgent(t)
@@ -158,8 +158,8 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	}
 }
 
-// A run of very many executions takes no more and no more memory: outcomes that are not asked for
-// are dropped.
+// Memory stays bounded in a run with very many executions, because unrequested outcomes are
+// dropped.
 func TestOutcomesAreBounded(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)
@@ -174,10 +174,10 @@ func TestOutcomesAreBounded(t *testing.T) {
 	}
 }
 
-// awayBlobs has no blob and waits for as long as it may.
-type awayBlobs struct{ BlobStore }
+// blockingBlobs has no blobs and blocks until the context is done.
+type blockingBlobs struct{ BlobStore }
 
-func (awayBlobs) Path(ctx context.Context, _ string) (string, error) {
+func (blockingBlobs) Path(ctx context.Context, _ string) (string, error) {
 	<-ctx.Done()
 	return "", ctx.Err()
 }
@@ -186,7 +186,7 @@ func (awayBlobs) Path(ctx context.Context, _ string) (string, error) {
 func TestFencedWhileValuesAreAway(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)
-	a.Values = Values{Blobs: awayBlobs{}}
+	a.Values = Values{Blobs: blockingBlobs{}}
 	a.assigned(&wire.Assign{Execution: "R:1:1", Arguments: []state.Value{{BlobKey: "away"}}})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
@@ -195,8 +195,8 @@ func TestFencedWhileValuesAreAway(t *testing.T) {
 	}
 }
 
-// An item that waits for the leader does not keep a node from stopping: its process is gone only
-// when all that it said was heard.
+// An item that waits for the leader does not keep a node from stopping. Its process counts as
+// exited only when all its messages have been handled.
 func TestStopWhileItemsWait(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)
@@ -217,7 +217,8 @@ func TestStopWhileItemsWait(t *testing.T) {
 	}
 }
 
-// What holds for all executions of a run is said once on each node, not in each of them.
+// A warning that applies to all executions of a run is logged once per node, not once per
+// execution.
 func TestWarningsOfRunsAreSaidOnce(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)

@@ -50,7 +50,7 @@ func TestFindGPUs(t *testing.T) {
 	}
 }
 
-// What is given replaces what is found.
+// Configured resources override detected ones.
 func TestResourcesOfAMachine(t *testing.T) {
 	t.Setenv(visibleGPUs, "")
 	found, gpus, err := Resources(nil)

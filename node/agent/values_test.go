@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// The vectors that the Python package is tested with survive the state: the same text, the same
-// bytes beside it.
+// The Python package's test vectors round-trip through the state, with the same text and the same
+// accompanying bytes.
 func TestVectorsThroughTheState(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
@@ -138,7 +138,7 @@ func TestWrongReferences(t *testing.T) {
 	}
 }
 
-// The caller of a lost execution gets the reason of the loss.
+// The caller of a lost execution receives the reason for the loss.
 func TestOutcomeOfALossHasItsReason(t *testing.T) {
 	out, err := new(execution).outcome(0, &state.Result{Type: state.ResultAbandoned, Reason: "node c died"})
 	if err != nil || out.Status != pyexec.StatusAbandoned || out.Error == nil || out.Error.Message != "node c died" {

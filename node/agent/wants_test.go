@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// partOf makes a part of a stream; stop -1 is its end.
+// partOf returns a part of a stream. A stop of -1 means the end of the stream.
 func partOf(start, stop, step int64) part {
 	p := part{Start: start, Step: step}
 	if stop >= 0 {
@@ -44,8 +44,8 @@ func TestPartsOfStreams(t *testing.T) {
 	}
 }
 
-// A writer and its readers, without anything between them: none of them stops forever, and the
-// writer is never further ahead than it may.
+// With a writer connected directly to its readers, none of them blocks forever, and the writer
+// never gets further ahead than allowed.
 func TestCreditsMoveReadersAndWriters(t *testing.T) {
 	t.Parallel()
 	const items = 20
@@ -94,7 +94,7 @@ func TestCreditsMoveReadersAndWriters(t *testing.T) {
 			}
 		}
 	}
-	for _, large := range []int64{math.MaxInt64 - 1, math.MaxInt64} { // as buffer=sys.maxsize says
+	for _, large := range []int64{math.MaxInt64 - 1, math.MaxInt64} { // as with buffer=sys.maxsize
 		if c := (wire.Credit{Buffer: &large, Granted: 10}); c.Grant(9) <= 0 || c.Grant(large) < 0 {
 			t.Errorf("a stream with a buffer of %d gets no credit after a suspension", large)
 		}

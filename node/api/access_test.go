@@ -19,31 +19,32 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// everywhere are the routes that are about no workspace, beside those for the whole mesh: a token
-// of any workspace may use them, and sees nothing of other workspaces.
-var everywhere = []string{
+// unscopedRoutes lists the routes that concern no workspace, other than the mesh-wide ones. A token
+// for any workspace may use them, and sees nothing of other workspaces.
+var unscopedRoutes = []string{
 	"GET /api/discover", "GET /api/nodes", "GET /topics/workspaces", "GET /api/history", "POST /api/create_token", "GET /topics/tokens",
-	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // a blob belongs to those who know the hash of its content
-	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // of the caller's own runs
-	"GET /api/worker",       // looks at the workspace in the first frame: TestRelayRefuses, TestRequestsNeedTheirWorkspace
+	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // knowing a blob's hash grants access to it
+	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // limited to the caller's own runs
+	"GET /api/worker",       // checks the workspace in the first frame: TestRelayRefuses, TestRequestsNeedTheirWorkspace
 	"GET /topics/calendars", // schedules of all workspaces may name them
 }
 
-// token makes a token and gives its text.
-func (m *memory) token(role string, expiresAt int64, workspaces ...string) (text, id string) {
+// token creates a token and returns its text and ID.
+func (m *memoryNode) token(role string, expiresAt int64, workspaces ...string) (text, id string) {
 	m.t.Helper()
 	token := trust.NewToken(trust.APIPrefix, trust.Fingerprint{})
 	id = m.must(&scheduler.CreateToken{Hash: token.Hash(), Role: role, Workspaces: workspaces, ExpiresAt: expiresAt}).TokenID
 	return token.Text(), id
 }
 
-// caller is a row of the matrix: what it sends, and what its role is where the token is valid.
+// caller is a row of the access matrix: the header that it sends, and its role where the token is
+// valid.
 type caller struct {
 	name, header, role string
-	elsewhere          bool
+	otherWorkspace     bool
 }
 
-func callers(m *memory) (all []caller) {
+func callers(m *memoryNode) (all []caller) {
 	other := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
 	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
 	m.must(&scheduler.RevokeToken{Token: id})
@@ -51,7 +52,7 @@ func callers(m *memory) (all []caller) {
 	all = []caller{{name: "no token"}, {name: "empty", header: "Bearer "}, {name: "malformed", header: "Bearer cflx_x"}, {name: "another scheme", header: "Basic " + other},
 		{name: "another mesh", header: "Bearer " + other}, {name: "revoked", header: "Bearer " + revoked}, {name: "expired", header: "Bearer " + expired},
 		{name: "join token", header: "Bearer " + trust.NewToken(trust.JoinPrefix, trust.Fingerprint{}).Text()}}
-	var here []caller // last, as they change things
+	var here []caller // last, because they change the state
 	for _, role := range []string{scheduler.RoleRead, scheduler.RoleSubmit, scheduler.RoleWorker, scheduler.RoleOperate, scheduler.RoleAdmin} {
 		token, _ := m.token(role, 0, "*")
 		other, _ := m.token(role, 0, "elsewhere", "default/*", "defaul")
@@ -61,10 +62,10 @@ func callers(m *memory) (all []caller) {
 	return append(all, here...)
 }
 
-// want is what the table of routes says about a caller: 401, 403, or 0 for an answer.
+// want returns the status that the route table implies for the caller: 401, 403, or 0 if allowed.
 func (c caller) want(to route) int {
 	name := to.method + " " + to.path
-	anywhere := slices.Contains(everywhere, name)
+	anywhere := slices.Contains(unscopedRoutes, name)
 	switch {
 	case to.needs == permOpen:
 		return 0
@@ -72,24 +73,24 @@ func (c caller) want(to route) int {
 		return 403
 	case c.role == "":
 		return 401
-	case !scheduler.Principal{Role: c.role}.Allows(to.needs.role), c.elsewhere && (to.needs.meshWide || !anywhere):
+	case !scheduler.Principal{Role: c.role}.Allows(to.needs.role), c.otherWorkspace && (to.needs.meshWide || !anywhere):
 		return 403
 	}
 	return 0
 }
 
-// TestAccess asks every route as every kind of caller, at the leader and at a node that passes the
-// request on.
+// TestAccess calls every route as every kind of caller, on the leader and on a node that forwards
+// the request.
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
 		name := to.method + " " + to.path
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { // some wait
-				m, open, all := furnished(t, "shop")
+			synctest.Test(t, func(t *testing.T) { // some routes block
+				m, open, all := newPopulatedNode(t, "shop")
 				leader, late := twoNodes(m, open)
-				q := (&asker{route: to, value: all.value}).ask()
+				q := (&requestBuilder{route: to, value: all.value}).build()
 				for _, c := range callers(m) {
 					for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": late} {
 						before := m.store.Index()
@@ -115,20 +116,20 @@ func TestAccess(t *testing.T) {
 	}
 }
 
-// twoNodes are the leader, which has the state of m, and a node that has nothing yet and passes
-// requests on.
-func twoNodes(m *memory, open *Server) (leader, late *Server) {
+// twoNodes returns the leader, which has the state of m, and a node that has no state yet and
+// forwards requests.
+func twoNodes(m *memoryNode, open *Server) (leader, late *Server) {
 	c := open.Config
 	c.NeedsToken = true
 	leader = m.serve(c)
-	follower := newMemory(m.t)
+	follower := newMemoryNode(m.t)
 	follower.behind, follower.nodes.leader = true, leader
 	return leader, follower.serve(c)
 }
 
-// TestOtherWorkspacesStayHidden asks each route for things of another workspace, or of some here
-// and some there, with a token that is for one workspace. What only the other workspace has must
-// not be in an answer, unless the request has named it.
+// TestOtherWorkspacesStayHidden uses a token for one workspace to request objects of another
+// workspace, or of both, from each route. A response must not contain data that only the other
+// workspace has, unless the request named it.
 func TestOtherWorkspacesStayHidden(t *testing.T) {
 	t.Parallel()
 	var seen atomic.Int32
@@ -136,15 +137,15 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 		for _, to := range routes {
 			t.Run(to.method+" "+to.path, func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) { // streams go on until their client leaves
-					m, open, theirs := furnished(t, "shop")
-					ours := m.furnish("staging", "mine")
+				synctest.Test(t, func(t *testing.T) { // streams stay open until the client disconnects
+					m, open, theirs := newPopulatedNode(t, "shop")
+					ours := m.populate("staging", "mine")
 					token, _ := m.token(scheduler.RoleAdmin, 0, "staging")
 					leader, late := twoNodes(m, open)
-					if strings.Contains(listen(open, (&asker{route: to, value: theirs.value}).ask(), "", false), "shop") {
+					if strings.Contains(listen(open, (&requestBuilder{route: to, value: theirs.value}).build(), "", false), "shop") {
 						seen.Add(1)
 					}
-					for _, q := range mixed(to, ours, theirs) {
+					for _, q := range mixedRequests(to, ours, theirs) {
 						for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": late} {
 							for _, live := range []bool{false, true} {
 								if live && to.events == nil {
@@ -171,8 +172,8 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 	}
 }
 
-// listen returns all that is answered within a second.
-func listen(s *Server, q question, token string, live bool) string {
+// listen returns everything that the server responds with within one second.
+func listen(s *Server, q routeRequest, token string, live bool) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	r := httptest.NewRequestWithContext(ctx, q.method, "http://localhost"+q.path, strings.NewReader(q.body))
@@ -188,16 +189,16 @@ func listen(s *Server, q question, token string, live bool) string {
 	return fmt.Sprint(w.Code, w.Header(), w.Body)
 }
 
-// TestAccessWithoutNeed: on loopback a client needs no token, but a wrong one is refused, and a
-// right one limits its holder.
+// On loopback a client needs no token, but an invalid token is refused and a valid one restricts
+// its holder.
 func TestAccessWithoutNeed(t *testing.T) {
 	t.Parallel()
-	m, s, w, _ := asking(t)
+	m, s, w, _ := nodeWithInputs(t)
 	for _, c := range callers(m) {
 		want := 200
 		if c.header != "" && c.role == "" {
 			want = 401
-		} else if c.elsewhere {
+		} else if c.otherWorkspace {
 			want = 403
 		}
 		var header []string
@@ -210,10 +211,10 @@ func TestAccessWithoutNeed(t *testing.T) {
 	}
 }
 
-// TestTokensOverHTTP: one is created, used, listed and revoked; what it may not see is not listed.
+// A token is created, used, listed and revoked. Listings omit what it may not see.
 func TestTokensOverHTTP(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	plain, w := m.server(nil)
 	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true, Meshes: func() []trust.Fingerprint { return []trust.Fingerprint{{7}} }})
 	root, rootID := m.token(scheduler.RoleAdmin, 0, "*")
@@ -261,26 +262,25 @@ func TestTokensOverHTTP(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/api/discover", "", as(made.Token)...), 401, "unauthorized", nil)
 }
 
-// TestLogsOfOtherWorkspaces: steps of a run may have been repeated in a workspace that the token is
-// not for.
+// Steps of a run may have been rerun in a workspace that the token does not cover.
 func TestLogsOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
-	m, s, w, run := asking(t)
+	m, s, w, run := nodeWithInputs(t)
 	other := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "other", Base: w}).WorkspaceID
 	token, _ := m.token(scheduler.RoleRead, 0, "default")
-	if rep := ask(s, "GET", "/logs?run="+run, "", "Authorization", "Bearer "+token); rep.Code != 200 || !slices.Equal(m.logs.asked.Workspaces, []string{w}) {
-		t.Errorf("%d %s, with the lines of %v", rep.Code, rep.Body, m.logs.asked.Workspaces)
+	if rep := ask(s, "GET", "/logs?run="+run, "", "Authorization", "Bearer "+token); rep.Code != 200 || !slices.Equal(m.logs.lastQuery.Workspaces, []string{w}) {
+		t.Errorf("%d %s, with the lines of %v", rep.Code, rep.Body, m.logs.lastQuery.Workspaces)
 	}
 	checkRefusal(t, ask(s, "GET", "/logs?run="+run+"&workspaces="+other, "", "Authorization", "Bearer "+token), 403, "forbidden", nil)
-	if rep := ask(s, "GET", "/logs?run="+run, ""); rep.Code != 200 || len(m.logs.asked.Workspaces) > 0 {
-		t.Errorf("%d %s, with the lines of %v alone", rep.Code, rep.Body, m.logs.asked.Workspaces)
+	if rep := ask(s, "GET", "/logs?run="+run, ""); rep.Code != 200 || len(m.logs.lastQuery.Workspaces) > 0 {
+		t.Errorf("%d %s, with the lines of %v alone", rep.Code, rep.Body, m.logs.lastQuery.Workspaces)
 	}
 }
 
-// TestSignedToken: it needs no state, and ends by itself.
+// A signed token needs no state and expires automatically.
 func TestSignedToken(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	open, _ := m.server(nil)
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
 	for until, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
@@ -291,14 +291,14 @@ func TestSignedToken(t *testing.T) {
 	}
 }
 
-// TestLogin: a browser that has logged in needs no header, also where its request is passed on; its
-// page cannot read the token.
+// A logged-in browser needs no header, even if its request is forwarded. The web UI cannot read the
+// token.
 func TestLogin(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	open, _ := m.server(nil)
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
-	follower := newMemory(t)
+	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, s
 	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	token, id := m.token(scheduler.RoleRead, 0, "*")
@@ -327,10 +327,10 @@ func TestLogin(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/login", `{"token":"`+token+`"}`), 401, "unauthorized", nil)
 }
 
-// TestTokensOfProjects: a project that is named binds the token.
+// A token is bound to the project that it was created for, if one was named.
 func TestTokensOfProjects(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	made := decodeReply[struct{ Token, TokenID string }](t, ask(s, "POST", "/api/create_token", `{"role":"admin"}`, "X-Project", "acme"))
 	as := []string{"Authorization", "Bearer " + made.Token}
@@ -342,11 +342,11 @@ func TestTokensOfProjects(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/create_token", `{}`, append(as, "X-Project", "default")...), 403, "forbidden", nil)
 }
 
-// TestStreamsEndWithTheirToken: what is open when a token is revoked does not go on.
+// Open streams end when their token is revoked.
 func TestStreamsEndWithTheirToken(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w, run := asking(t)
+		m, s, w, run := nodeWithInputs(t)
 		token, id := m.token(scheduler.RoleRead, 0, "*")
 		ended := make(chan int, 1)
 		go func() {
@@ -361,8 +361,8 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	})
 }
 
-// TestStreamsEndWithTheirSignature: the token of a node's administrator ends at its time, or when
-// the mesh gets a new secret.
+// The token of a node's administrator becomes invalid when it expires or the mesh secret is
+// rotated.
 func TestStreamsEndWithTheirSignature(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -372,7 +372,7 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				m, open, w, run := asking(t)
+				m, open, w, run := nodeWithInputs(t)
 				var key atomic.Value
 				key.Store("key")
 				s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})

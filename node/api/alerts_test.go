@@ -11,14 +11,14 @@ import (
 
 func TestAlerts(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "m", map[string]apitype.Definition{"t": {}})
 	create := func(fields string) string {
 		return `{"name":"ops","on":["failed"],"to":"https://hooks.slack.com/services/secret"` + fields + `}`
 	}
-	changed(t, s, "create_alert", create(`,"workspaceId":"`+w+`","workflow":"m/t","after":1000`))
-	changed(t, s, "create_alert", create(""))
+	mustChange(t, s, "create_alert", create(`,"workspaceId":"`+w+`","workflow":"m/t","after":1000`))
+	mustChange(t, s, "create_alert", create(""))
 	if res := ask(s, "POST", "/api/test_alert", `{"name":"ops"}`); res.Code != 200 || strings.TrimSpace(res.Body.String()) != `{"delivered":false,"trouble":null}` {
 		t.Errorf("%d %s", res.Code, res.Body)
 	}
@@ -34,13 +34,13 @@ func TestAlerts(t *testing.T) {
 			t.Errorf("%s: %d %s", name, res.Code, res.Body)
 		}
 	}
-	changed(t, s, "delete_alert", `{"name":"ops"}`)
+	mustChange(t, s, "delete_alert", `{"name":"ops"}`)
 	checkRefusal(t, ask(s, "POST", "/api/delete_alert", `{"name":"ops"}`), 404, "not_found", nil)
 }
 
 func TestATestOfAnAlertTellsItsOutcome(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	m.must(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: []byte("x")})
 	for problem, want := range map[string]string{"": `{"delivered":true,"trouble":null}`, "it answered 500": `{"delivered":false,"trouble":"it answered 500"}`} {

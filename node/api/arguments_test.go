@@ -11,7 +11,7 @@ import (
 
 func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item"}, {Name: "who", Default: ptr("null")}}}})
 	body := map[string]any{"workspaceId": w, "module": "shop", "target": "ship", "arguments": [][]string{{"json", "7"}},
@@ -30,11 +30,10 @@ func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	}
 }
 
-// A submission as a command line sends it: the workspace by its name, and arguments as they were
-// typed.
+// Submits as the CLI does: with the workspace name, and with the arguments as they were typed.
 func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	text := "str"
 	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "who", Annotation: &text}}}})

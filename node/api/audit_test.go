@@ -22,8 +22,8 @@ func openAudit(t *testing.T) *audit.Log {
 	return l
 }
 
-// noted returns what a log has, a line each, without times and ids.
-func noted(t *testing.T, l *audit.Log) (lines []string) {
+// auditLines returns the entries of l, one line each, without times and IDs.
+func auditLines(t *testing.T, l *audit.Log) (lines []string) {
 	t.Helper()
 	entries, err := l.Read(audit.Query{Limit: 1000})
 	if err != nil {
@@ -39,11 +39,11 @@ func noted(t *testing.T, l *audit.Log) (lines []string) {
 	return lines
 }
 
-// Each change and each refusal is noted once, by the node that the client spoke to, also if another
-// node answers.
+// Each change and each refusal is recorded once, by the node that the client connected to, even if
+// another node handles it.
 func TestAudit(t *testing.T) {
 	t.Parallel()
-	m, open, w, run := asking(t)
+	m, open, w, run := nodeWithInputs(t)
 	reader, _ := m.token(scheduler.RoleRead, 0, "*")
 	admin, _ := m.token(scheduler.RoleAdmin, 0, "*")
 	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
@@ -51,7 +51,7 @@ func TestAudit(t *testing.T) {
 	atLeader, atLate := openAudit(t), openAudit(t)
 	m.nodes.audit = atLeader
 	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLeader})
-	follower := newMemory(t)
+	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
 	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLate})
 
@@ -69,13 +69,13 @@ func TestAudit(t *testing.T) {
 		{admin, "POST", "/api/nonsense", `{}`, "POST /api/nonsense not_found"},
 	} {
 		for at, s := range map[string]*Server{"leader": leader, "late": late} {
-			before := [2][]string{noted(t, atLeader), noted(t, atLate)}
+			before := [2][]string{auditLines(t, atLeader), auditLines(t, atLate)}
 			var header []string
 			if c.token != "" {
 				header = []string{"Authorization", "Bearer " + c.token}
 			}
 			ask(s, c.method, c.path, strings.ReplaceAll(c.body, "$at", at), header...)
-			news := [2][]string{noted(t, atLeader)[len(before[0]):], noted(t, atLate)[len(before[1]):]}
+			news := [2][]string{auditLines(t, atLeader)[len(before[0]):], auditLines(t, atLate)[len(before[1]):]}
 			here, there := news[0], news[1]
 			if s == late {
 				here, there = there, here
@@ -84,7 +84,7 @@ func TestAudit(t *testing.T) {
 			if c.want != "" {
 				want = []string{strings.ReplaceAll(c.want, "$at", at)}
 			}
-			for i := range here { // a token without a name is called by its id
+			for i := range here { // an unnamed token is identified by its ID
 				_, here[i], _ = strings.Cut(here[i], " ")
 				here[i] = strings.TrimSpace(here[i])
 			}
@@ -107,7 +107,7 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-// What is left out of the audit log, or added to it, is a route.
+// Every name that is excluded from or added to the audit log is an existing route.
 func TestAuditedRoutes(t *testing.T) {
 	t.Parallel()
 	left := map[string]bool{}

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// awaitRuns asks how runs stand.
+// awaitRuns requests the status of runs.
 func awaitRuns(t *testing.T, s *Server, body map[string]any) map[string]awaitedRun {
 	t.Helper()
 	text, err := json.Marshal(body)
@@ -28,7 +28,7 @@ func awaitRuns(t *testing.T, s *Server, body map[string]any) map[string]awaitedR
 
 func TestAwaitRuns(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("m", "t"))
 	var runs []submitted
@@ -63,10 +63,10 @@ func TestAwaitRuns(t *testing.T) {
 	}
 }
 
-// TestArgumentsFromPython: they are kept with what the Python package has said beside the JSON.
+// Arguments are stored with the metadata that the Python package sends along with the JSON.
 func TestArgumentsFromPython(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "m", map[string]apitype.Definition{"t": {Parameters: []apitype.Parameter{{Name: "a"}, {Name: "b"}, {Name: "c"}}}})
 	content := []byte("content")
@@ -99,11 +99,11 @@ func TestArgumentsFromPython(t *testing.T) {
 	}
 }
 
-// TestNamedArgumentsNeedADefinition: even none of them, so that a client learns at once that a
-// workflow does not exist.
+// Named arguments need a definition even if there are none, so that a client learns immediately
+// that a workflow does not exist.
 func TestNamedArgumentsNeedADefinition(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"none","arguments":[],"namedArguments":{}}`
 	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", body), 404, "not_found", nil)

@@ -9,7 +9,7 @@ import (
 
 func TestBackupRoute(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	key := strings.Repeat("ab", 32)
@@ -27,7 +27,7 @@ func TestBackupRoute(t *testing.T) {
 			if query[:min(len(query), 12)] != "?base=broken" {
 				t.Errorf("%s: %v", query, err)
 			}
-			continue // cut off before its beginning came
+			continue // aborted before the response began
 		}
 		body, err := io.ReadAll(res.Body)
 		_ = res.Body.Close()

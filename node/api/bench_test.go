@@ -9,8 +9,8 @@ import (
 )
 
 // wideRun returns a run of 10,000 steps.
-func wideRun(b *testing.B) (m *memory, s *Server, w, run string) {
-	m = clocked(b)
+func wideRun(b *testing.B) (m *memoryNode, s *Server, w, run string) {
+	m = newClockedNode(b)
 	s, w = m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
 	a := m.submit(w, "m", "flow")
@@ -33,7 +33,7 @@ func BenchmarkRunDocument(b *testing.B) {
 	}
 }
 
-// BenchmarkRunDelta is what one more result of a wide run costs its watcher.
+// BenchmarkRunDelta measures the cost to a watcher of one more result in a wide run.
 func BenchmarkRunDelta(b *testing.B) {
 	m, _, _, run := wideRun(b)
 	watch := newRunWatch(visibleRun{Run: m.store.View().Run(run)})
@@ -47,7 +47,7 @@ func BenchmarkRunDelta(b *testing.B) {
 }
 
 func BenchmarkSubmit(b *testing.B) {
-	m := newMemory(b)
+	m := newMemoryNode(b)
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["json","{\"a\":[1,2,3]}"]]}`
 	for b.Loop() {

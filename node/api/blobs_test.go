@@ -16,7 +16,7 @@ import (
 
 func TestBlobs(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	content := bytes.Repeat([]byte("\x00<script>"), 100_000)
@@ -57,48 +57,48 @@ func TestBlobs(t *testing.T) {
 	}
 }
 
-// searching are blobs that note when they gave up the search for one.
-type searching struct {
+// searchingBlobs records when it gave up searching for a blob.
+type searchingBlobs struct {
 	Blobs
 	gaveUp *time.Time
 }
 
-func (s searching) Open(context.Context, string) (io.ReadCloser, int64, error) {
+func (s searchingBlobs) Open(context.Context, string) (io.ReadCloser, int64, error) {
 	*s.gaveUp = time.Now()
 	return nil, 0, blob.ErrUnavailable
 }
 
-// The search for a blob takes as long as a reply may. The client hears why it has failed all the
-// same.
+// Even if the search for a blob takes the whole response timeout, the client receives the reason
+// for the failure.
 func TestTheEndOfALongSearchIsTold(t *testing.T) {
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	var gaveUp time.Time
-	s.Blobs = searching{m.blobs, &gaveUp}
-	reply := newLive()
+	s.Blobs = searchingBlobs{m.blobs, &gaveUp}
+	reply := newStreamClient()
 	s.Handler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/blobs/"+blob.KeyOf(nil), nil))
 	if reply.code != 503 || reply.deadline.Before(gaveUp.Add(replyTimeout)) {
 		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(gaveUp))
 	}
 }
 
-// breaking are blobs that are shorter than they should be.
-type breaking struct{ Blobs }
+// truncatedBlobs returns blobs that are shorter than their declared size.
+type truncatedBlobs struct{ Blobs }
 
-func (breaking) Open(context.Context, string) (io.ReadCloser, int64, error) {
+func (truncatedBlobs) Open(context.Context, string) (io.ReadCloser, int64, error) {
 	return io.NopCloser(bytes.NewReader([]byte("half"))), 8, nil
 }
 
 func TestABlobThatBreaksOffIsNotTakenForWhole(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	s.Blobs = breaking{m.blobs}
+	s.Blobs = truncatedBlobs{m.blobs}
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	res, err := srv.Client().Get(srv.URL + "/blobs/" + blob.KeyOf(nil))
 	if err != nil {
-		return // broken off before the reply began
+		return // aborted before the response began
 	}
 	defer res.Body.Close()
 	if body, err := io.ReadAll(res.Body); err == nil {
@@ -106,7 +106,7 @@ func TestABlobThatBreaksOffIsNotTakenForWhole(t *testing.T) {
 	}
 }
 
-// fakeBlobs are blobs in memory.
+// fakeBlobs is an in-memory blob store.
 type fakeBlobs struct {
 	mu      sync.Mutex // guards the rest
 	content map[string][]byte

@@ -11,11 +11,11 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// What the state alone does not tell: modules that cannot be imported, and a majority that is
-// missing.
+// Covers the blockers that the state alone does not show: modules that fail to import, and a lost
+// quorum.
 func TestWhyOverHTTP(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t"}).RunID
 	problem := "ModuleNotFoundError: No module named 'x'"

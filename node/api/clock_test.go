@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// Log time may be hours from this machine's clock, after the clock of an earlier leader was set
-// right: a request whose id is made here must not be refused for that, one whose id the client
-// chose is, with the mesh's time.
+// Log time may be hours off this machine's clock after an earlier leader's clock was corrected. A
+// request whose ID the node generates must not be refused for that. One with a client-chosen ID is
+// refused, with the mesh's time in the response.
 func TestRequestsWhileLogTimeIsFarAhead(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	ahead := time.Now().Add(3 * time.Hour).UnixMilli()
 	m.now = func() int64 { return ahead }
 	s, w := m.server(nil)

@@ -10,7 +10,7 @@ import (
 
 func TestRequiredFieldsAreChecked(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],"priority":7}`
 	submit := func(version string) (status int, reply string, changed bool) {
@@ -36,9 +36,9 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 // A client that requires nothing, such as the web UI, is protected when its request is forwarded.
 func TestForwardingToOlderNode(t *testing.T) {
 	t.Parallel()
-	leader := newMemory(t)
+	leader := newMemoryNode(t)
 	s, w := leader.server(nil)
-	follower := newMemory(t)
+	follower := newMemoryNode(t)
 	follower.behind = true
 	follower.nodes.doc.Nodes = []apitype.Node{{ID: "n1", Name: "alpha", Role: "voter"}, {ID: "n2", Name: "beta", Role: "leader"}}
 	follower.nodes.older = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { // as 4ed3e10

@@ -11,7 +11,7 @@ import (
 
 func TestConcurrency(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	flow := workflowTarget("m", "t")
 	flow.Limits = []state.DeclaredLimit{{Name: "db", Most: 1}}
@@ -36,13 +36,13 @@ func TestConcurrency(t *testing.T) {
 	if l := newLimitsDoc(m.store.View(), w)["db"]; len(l.Declared) != 1 {
 		t.Errorf("two versions declare it as %+v", l.Declared)
 	}
-	changed(t, s, "set_concurrency", `{"workspaceId":"`+w+`","name":"db","limit":2}`)
+	mustChange(t, s, "set_concurrency", `{"workspaceId":"`+w+`","name":"db","limit":2}`)
 	check(2, 2, 1)
-	changed(t, s, "clear_concurrency", `{"workspaceId":"`+w+`","name":"db"}`)
+	mustChange(t, s, "clear_concurrency", `{"workspaceId":"`+w+`","name":"db"}`)
 	check(1, 2, 1)
 	checkRefusal(t, ask(s, "POST", "/api/clear_concurrency", `{"workspaceId":"`+w+`","name":"db"}`), 404, "not_found", nil)
 	checkRefusal(t, ask(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db"}`), 400, "bad_request", map[string]any{"limit": "invalid"})
-	changed(t, s, "set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3/h"}`)
+	mustChange(t, s, "set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3/h"}`)
 	if l := newLimitsDoc(m.store.View(), w)["db"]; *l.Rate != "3/h" || *l.Limit != 1 || l.Set.Limit != nil || l.Declared[0].Rate != nil {
 		t.Errorf("after setting a rate: %+v", l)
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestDays counts all runs, archived ones too, on the days of a time zone.
+// TestDays counts all runs, including archived ones, per day in a time zone.
 func TestDays(t *testing.T) {
 	t.Parallel()
 	m, s, w, names := severalRuns(t)

@@ -17,7 +17,7 @@ import (
 
 func TestDeployAndGoBack(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	deploy := func(bundle, module string, expects int) string {
 		return `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat(bundle, 64) + `","modules":["` + module + `"],"expects":` + strconv.Itoa(expects) + `}`
@@ -54,11 +54,11 @@ func TestDeployAndGoBack(t *testing.T) {
 	if v := now.Versions[0]; now.Version != 3 || v.From == nil || *v.From != 1 || v.Bundle != strings.Repeat("a", 64) || v.Size != 7 {
 		t.Errorf("after the way back: %+v", now)
 	}
-	// Once more is back to the version that was current before.
+	// A second rollback returns to the previously current version.
 	if got := ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop"}`); got.Code != 200 || read()["shop"].Versions[0].Bundle != strings.Repeat("b", 64) {
 		t.Errorf("%d %s", got.Code, got.Body)
 	}
-	// No node has to serve it any more when another deployment has taken its modules over.
+	// No node has to serve a deployment once another one has taken over its modules.
 	if got := ask(s, "POST", "/api/deploy", strings.Replace(deploy("d", "m", 0), `"name":"shop"`, `"replace":true,"name":"next"`, 1)); got.Code != 200 {
 		t.Fatalf("%d %s", got.Code, got.Body)
 	}
@@ -67,44 +67,44 @@ func TestDeployAndGoBack(t *testing.T) {
 	}
 }
 
-// Code runs only on nodes that serve its workspace: one that does not has another one try it, and
-// never a third.
+// Code runs only on nodes that serve its workspace. Any other node delegates the trial import to
+// one node, and never to a third.
 func TestAnotherNodeTriesTheCode(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.nodes.leader, m.modules.other = s, "n2"
 	body := `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat("a", 64) + `","modules":["m"],"expects":0}`
-	if got := ask(s, "POST", "/api/deploy", body); got.Code != 200 || m.nodes.passed != "n2" {
-		t.Errorf("%d %s, asked %q", got.Code, got.Body, m.nodes.passed)
+	if got := ask(s, "POST", "/api/deploy", body); got.Code != 200 || m.nodes.forwardedTo != "n2" {
+		t.Errorf("%d %s, asked %q", got.Code, got.Body, m.nodes.forwardedTo)
 	}
 	m.modules.other = "n3"
 	checkRefusal(t, ask(s, "POST", "/api/deploy", strings.Replace(body, `:0}`, `:1}`, 1), forwardedHeader, "1"), 422, "import_failed", nil)
 }
 
-// An import may take longer than other replies. Without an answer to one that fails, the client
-// would ask again and again.
+// An import may take longer than other responses. If a failed one got no response, the client would
+// keep retrying.
 func TestTheRefusalOfASlowImportArrives(t *testing.T) {
 	t.Parallel()
-	s, w := newMemory(t).server(nil)
+	s, w := newMemoryNode(t).server(nil)
 	r := httptest.NewRequest("POST", "http://localhost/api/deploy", strings.NewReader(`{"workspaceId":"`+w+`","name":"shop","bundle":"`+strings.Repeat("a", 64)+`","modules":["broken"]}`))
 	r.Header.Set("Content-Type", "application/json")
-	began, reply := time.Now(), newLive()
+	began, reply := time.Now(), newStreamClient()
 	s.Handler().ServeHTTP(reply, r)
 	if reply.code != 422 || reply.deadline.Before(began.Add(decideTimeout+replyTimeout)) {
 		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(began))
 	}
 }
 
-// fakeModules find a workflow in each module that is deployed.
+// fakeModules finds one workflow in each deployed module.
 type fakeModules struct {
 	missing map[string]apitype.MissingWorkflow // by module
 	other   string                             // the node that has to try the next code
 	older   string                             // why older code runs
 }
 
-// TryCode finds a workflow for each module, in whatever bundle. The module broken cannot be
-// imported.
+// TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
+// import.
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
 	if other := m.other; other != "" {
 		m.other = ""

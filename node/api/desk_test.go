@@ -21,14 +21,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// give makes a run one that a principal has started at the desk.
-func (m *memory) give(id string, to scheduler.Principal) {
+// setDeskOwner marks a run as started at the desk by the given principal.
+func (m *memoryNode) setDeskOwner(id string, to scheduler.Principal) {
 	m.t.Helper()
 	run := m.store.View().Run(id)
 	m.putAtDesk(&state.DeskRun{Owner: to.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
 }
 
-func (m *memory) putAtDesk(row *state.DeskRun) {
+func (m *memoryNode) putAtDesk(row *state.DeskRun) {
 	m.t.Helper()
 	scratch := m.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
@@ -47,16 +47,16 @@ func (m *memory) putAtDesk(row *state.DeskRun) {
 	}
 }
 
-// ofTheDesk are all routes that answer a person of the desk, beside those that need no token, and
-// how they answer one that asks for the things of others. A route that is added here has to show
-// people nothing but what they have started.
-var ofTheDesk = map[string]int{
+// deskRoutes maps the routes that a desk user may call, other than those that need no token, to
+// their status for a request for another user's objects. A route added here must show users only
+// what they have started.
+var deskRoutes = map[string]int{
 	"GET /api/desk": 200, "PUT /api/upload_file": 200,
 	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
 }
 
-// TestTheDeskIsAllThatItsPeopleHave asks every route of the table for the things of others, at the
-// leader and through a node that is behind.
+// TestTheDeskIsAllThatItsPeopleHave requests other users' objects from every route, on the leader
+// and through a lagging node.
 func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
@@ -67,10 +67,10 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				m, open, all := furnished(t, "shop")
+				m, open, all := newPopulatedNode(t, "shop")
 				leader, late := twoNodes(m, open)
-				q := (&asker{route: to, value: all.value}).ask()
-				want, known := ofTheDesk[name]
+				q := (&requestBuilder{route: to, value: all.value}).build()
+				want, known := deskRoutes[name]
 				if !known {
 					want = 403
 				}
@@ -99,7 +99,7 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 
 func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	open, w := m.server(nil)
 	s, late := twoNodes(m, open)
 	takes := []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}
@@ -142,7 +142,7 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 			t.Errorf("person %d has %+v", i, desk)
 		}
 		for j := range people {
-			for _, q := range []question{
+			for _, q := range []routeRequest{
 				{"GET", path("/api/desk/run", "runId", runs[j]), ""},
 				{"GET", path("/api/desk/file", "runId", runs[j], "key", keys[j]), ""},
 				{"GET", path("/api/desk/file", "runId", runs[i], "key", keys[j]), ""},
@@ -170,7 +170,7 @@ func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
 
 func TestOnlyWarningsForTheSenderAreShownAtTheDesk(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	run := &state.DeskRun{Run: m.submit(w, "m", "flow").RunID, Workspace: w}
 	log := func(workspace, text, shownTo string) {
@@ -208,7 +208,7 @@ func TestRefusalsQuoteLettersOfAnyScript(t *testing.T) {
 
 func TestALinkHasToBeOpened(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	open, _ := m.server(nil)
 	s, _ := twoNodes(m, open)
 	link, _ := m.token("link:m/report", m.now()+time.Hour.Milliseconds(), "default")
@@ -234,14 +234,14 @@ func TestLimitsRefuseOnlyAtTheDeskAndForWebhooks(t *testing.T) {
 		{decimal, `"1e3"`, `"nan"`, "more than 0"},
 		{decimal, `"1"`, `"1e999999999"`, "at most 1000"},
 	} {
-		h := newHooked(t, "")
+		h := newWebhookFixture(t, "")
 		h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(c.schema)}}}})
 		flow := `{"workspaceId":"` + h.workspace + `","module":"shop","target":"order",`
-		h.says(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.fits+`}}`), 200, "runId")
-		h.says(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.beyond+`}}`), 400, c.says)
-		h.says(h.call(`{"item":`+c.fits+`}`), 202, "")
-		h.says(h.call(`{"item":`+c.beyond+`}`), 400, c.says)
-		h.says(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.beyond)+`]]}`), 200, "runId")
+		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.fits+`}}`), 200, "runId")
+		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.beyond+`}}`), 400, c.says)
+		h.checkResponse(h.call(`{"item":`+c.fits+`}`), 202, "")
+		h.checkResponse(h.call(`{"item":`+c.beyond+`}`), 400, c.says)
+		h.checkResponse(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.beyond)+`]]}`), 200, "runId")
 	}
 }
 
@@ -261,10 +261,10 @@ func (a brokenArchive) Beside(ctx context.Context, v *state.View, run string) (*
 func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m := newMemory(t)
+		m := newMemoryNode(t)
 		s, w := m.server(nil)
 		run := m.submit(w, "m", "flow").RunID
-		m.give(run, scheduler.Unlimited("anonymous"))
+		m.setDeskOwner(run, scheduler.Unlimited("anonymous"))
 		lost := *m.store.View().DeskRun(scheduler.Unlimited("anonymous").Owner(), run)
 		lost.Run, lost.CreatedAt = "Rlost", lost.CreatedAt-1
 		m.putAtDesk(&lost)
@@ -283,7 +283,7 @@ func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 
 func TestPreviewsKeepTheirPolicyThroughANodeThatIsBehind(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	open, w := m.server(nil)
 	s, late := twoNodes(m, open)
 	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
@@ -301,7 +301,7 @@ func TestPreviewsKeepTheirPolicyThroughANodeThatIsBehind(t *testing.T) {
 
 func TestTheAddressOfAnotherPersonsFileLeadsToTheDesk(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	if rep := ask(s, "GET", "/api/desk/file?runId=R1&key=ab", "", "Sec-Fetch-Dest", "document"); rep.Code != 303 || rep.Header().Get("Location") != "../../do/result?run=R1" {
 		t.Errorf("%d %v %s", rep.Code, rep.Header(), rep.Body)
 	}

@@ -52,15 +52,15 @@ func taskTarget(module, name string) state.DeclaredTarget {
 
 const testStart = 1_795_417_523_000
 
-// clocked returns a node whose log time goes on by a millisecond with each decision.
-func clocked(t testing.TB) *memory {
-	m := newMemory(t)
+// newClockedNode returns a node whose log time advances by one millisecond with each decision.
+func newClockedNode(t testing.TB) *memoryNode {
+	m := newMemoryNode(t)
 	at := int64(testStart)
 	m.now = func() int64 { at++; return at }
 	return m
 }
 
-func (m *memory) submit(workspace, module, target string, arguments ...state.Value) scheduler.Answer {
+func (m *memoryNode) submit(workspace, module, target string, arguments ...state.Value) scheduler.Answer {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(m.now()))
 	m.mu.Lock()
@@ -69,13 +69,13 @@ func (m *memory) submit(workspace, module, target string, arguments ...state.Val
 	return m.must(&scheduler.SubmitRun{RequestID: id.String(), Workspace: workspace, Module: module, Target: target, Arguments: arguments})
 }
 
-func (m *memory) finish(session, execution string, r state.Result) {
+func (m *memoryNode) finish(session, execution string, r state.Result) {
 	m.must(&scheduler.ReportResult{Session: session, Execution: execution, Result: r})
 }
 
-// example fills a node with one of each thing and gives the id of the run.
-func example(t testing.TB) (*memory, *Server, string, string) {
-	m := clocked(t)
+// example returns a node with one object of each kind, and the ID of its run.
+func example(t testing.TB) (*memoryNode, *Server, string, string) {
+	m := newClockedNode(t)
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("shop.flows", "checkout"), taskTarget("shop.flows", "pay"), taskTarget("shop.flows", "ask"))
 	big := bytes.Repeat([]byte("1"), 5000)
@@ -145,10 +145,10 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
-// The list names the call that has failed: of thirty files, one is broken.
+// The run list names the call that failed, such as the one broken file out of thirty.
 func TestRunsNameTheFailedCall(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"), taskTarget("m", "read"))
 	root := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
@@ -165,7 +165,7 @@ func TestRunsNameTheFailedCall(t *testing.T) {
 
 func TestRunsAreSearched(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", "4711"}}})
 	other := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", `"No Store"`}}})
@@ -178,7 +178,7 @@ func TestRunsAreSearched(t *testing.T) {
 
 func TestRunsArePaged(t *testing.T) {
 	t.Parallel()
-	m := clocked(t)
+	m := newClockedNode(t)
 	s, w := m.server(nil)
 	var want []string
 	for range 7 {
@@ -207,7 +207,7 @@ func TestRunsArePaged(t *testing.T) {
 
 func TestQueueIsBounded(t *testing.T) {
 	t.Parallel()
-	m := clocked(t)
+	m := newClockedNode(t)
 	s, w := m.server(nil)
 	for range 5 {
 		m.submit(w, "m", "t")
@@ -237,10 +237,10 @@ func TestRunStatus(t *testing.T) {
 	}
 }
 
-// The queue shows what an execution still waits for, not what it has waited for.
+// The queue shows only the dependencies that an execution still waits for.
 func TestQueueShowsOpenDependencies(t *testing.T) {
 	t.Parallel()
-	m := clocked(t)
+	m := newClockedNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"), taskTarget("m", "task"))
 	root := m.submit(w, "m", "flow").ExecutionID

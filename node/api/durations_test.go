@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestUsual looks at the good runs of a workflow alone.
+// TestUsual checks that only the successful runs of a workflow count.
 func TestUsual(t *testing.T) {
 	t.Parallel()
 	_, s, w, _ := severalRuns(t)

@@ -29,9 +29,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// memory is a node without a network: decisions of the real scheduler, committed at once to a real
-// store.
-type memory struct {
+// memoryNode is a node without a network. It commits the real scheduler's decisions immediately to
+// a real store.
+type memoryNode struct {
 	t       testing.TB
 	store   *state.Store
 	now     func() int64
@@ -46,33 +46,33 @@ type memory struct {
 	mu       sync.Mutex // guards the rest
 	random   *rand.Rand
 	soft     scheduler.Soft
-	wanted   []string // items of streams
+	wanted   []string // stream items
 	noQuorum bool
 	behind   bool
 	busy     bool
 }
 
-func newMemory(t testing.TB) *memory {
+func newMemoryNode(t testing.TB) *memoryNode {
 	secrets, err := vault.New(make([]byte, 32))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &memory{t: t, store: state.New(), now: func() int64 { return time.Now().UnixMilli() },
+	return &memoryNode{t: t, store: state.New(), now: func() int64 { return time.Now().UnixMilli() },
 		archive: &fakeArchive{Reader: archive.NewReader(nil, "")}, nodes: &fakeNodes{t: t}, modules: &fakeModules{}, logs: &fakeEntries{page: 2}, metrics: &fakeEntries{page: 100},
 		blobs: &fakeBlobs{content: map[string][]byte{}}, secrets: secrets,
 		random: rand.New(rand.NewPCG(1, 2)), soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}}
 }
 
 // serve returns the API of the node.
-func (m *memory) serve(c Config) *Server {
+func (m *memoryNode) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
 	c.Project, c.StoreValue, c.ReadsStream = "default", m.storeValue, m.readsStream
-	c.Looks = func() (Poller, error) { return emptyLooks{}, nil }
+	c.Looks = func() (Poller, error) { return emptyPoller{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {
 		return []apitype.TraceEvent{{ExecutionID: id, Stage: "submit_received", Node: "alpha", At: 1}}
 	}
-	c.AttachWorker = func(ctx context.Context, project string, conn *websocket.Conn) { // sends the project, and ends with the first message
+	c.AttachWorker = func(ctx context.Context, project string, conn *websocket.Conn) { // sends the project, and closes after the first message
 		defer conn.CloseNow()
 		_ = conn.Write(ctx, websocket.MessageText, []byte(project))
 		_, _, _ = conn.Read(ctx)
@@ -92,13 +92,13 @@ func (m *memory) serve(c Config) *Server {
 	return s
 }
 
-// server returns the API of a node with the workspace "default", and that workspace's id.
-func (m *memory) server(page http.Handler) (*Server, string) {
+// server returns the API of a node with the workspace "default", and that workspace's ID.
+func (m *memoryNode) server(page http.Handler) (*Server, string) {
 	a := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, Page: page}), a.WorkspaceID
 }
 
-func (m *memory) must(r scheduler.Request) scheduler.Answer {
+func (m *memoryNode) must(r scheduler.Request) scheduler.Answer {
 	m.t.Helper()
 	reply, err := m.Decide(m.t.Context(), r)
 	if err != nil || reply.Err != nil {
@@ -107,7 +107,7 @@ func (m *memory) must(r scheduler.Request) scheduler.Answer {
 	return reply.Answer
 }
 
-func (m *memory) Decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
+func (m *memoryNode) Decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -133,7 +133,7 @@ func (m *memory) Decide(_ context.Context, r scheduler.Request) (scheduler.Reply
 	return reply, nil
 }
 
-func (m *memory) Read(ctx context.Context, stale bool) (Reading, error) {
+func (m *memoryNode) Read(ctx context.Context, stale bool) (Reading, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.noQuorum && !stale {
@@ -149,7 +149,7 @@ func (m *memory) Read(ctx context.Context, stale bool) (Reading, error) {
 	return r, ctx.Err()
 }
 
-func (m *memory) storeValue(ctx context.Context, json []byte) (state.Value, error) {
+func (m *memoryNode) storeValue(ctx context.Context, json []byte) (state.Value, error) {
 	if len(json) <= 4<<10 {
 		return state.Value{Data: json}, nil
 	}
@@ -157,15 +157,15 @@ func (m *memory) storeValue(ctx context.Context, json []byte) (state.Value, erro
 	return state.Value{BlobKey: key, Size: int64(len(json))}, m.blobs.PutKey(ctx, key, bytes.NewReader(json))
 }
 
-func (m *memory) readsStream(stream string, item int64) (func(), error) {
+func (m *memoryNode) readsStream(stream string, item int64) (func(), error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.wanted = append(m.wanted, fmt.Sprintf("%s %d", stream, item))
 	return func() {}, nil
 }
 
-// register makes workflows of a module known.
-func (m *memory) register(workspace, module string, flows map[string]apitype.Definition) {
+// register registers the workflows of a module.
+func (m *memoryNode) register(workspace, module string, flows map[string]apitype.Definition) {
 	m.t.Helper()
 	manifest := scheduler.ModuleManifest{Module: module}
 	for name, f := range flows {
@@ -178,8 +178,8 @@ func (m *memory) register(workspace, module string, flows map[string]apitype.Def
 	m.must(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{manifest}})
 }
 
-// openSession lets the node take what it declares.
-func (m *memory) openSession(id, node, name string, targets ...state.DeclaredTarget) {
+// openSession opens a session in which the node can be assigned the given targets.
+func (m *memoryNode) openSession(id, node, name string, targets ...state.DeclaredTarget) {
 	r := &scheduler.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.store.View().Schema()}
 	w := m.must(r).WorkspaceID
 	m.must(&scheduler.SeeMember{ID: node, Name: name})
@@ -192,7 +192,7 @@ func (m *memory) openSession(id, node, name string, targets ...state.DeclaredTar
 	m.soft.Sessions[id] = scheduler.SoftSession{Serves: serves}
 }
 
-// ask sends a request to the handler and gives the reply.
+// ask sends a request to the handler and returns the response.
 func ask(s *Server, method, path, body string, header ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, "http://localhost:7777"+path, strings.NewReader(body))
 	if method == "POST" {
@@ -207,15 +207,15 @@ func ask(s *Server, method, path, body string, header ...string) *httptest.Respo
 	}
 	w := httptest.NewRecorder()
 	s.Handler().ServeHTTP(w, r)
-	checkDescribed(s.State.(*memory).t, r, body, w)
+	checkDescribed(s.State.(*memoryNode).t, r, body, w)
 	return w
 }
 
-// emptyLooks is a leader whose looks find nothing.
-type emptyLooks struct{}
+// emptyPoller is a Poller whose polls find nothing.
+type emptyPoller struct{}
 
-func (emptyLooks) Watches(string) map[string]wire.PollStatus { return nil }
-func (emptyLooks) PollSoon(string, string)                   {}
-func (emptyLooks) TestPoll(context.Context, *state.Trigger) (wire.PollStatus, error) {
+func (emptyPoller) Watches(string) map[string]wire.PollStatus { return nil }
+func (emptyPoller) PollSoon(string, string)                   {}
+func (emptyPoller) TestPoll(context.Context, *state.Trigger) (wire.PollStatus, error) {
 	return wire.PollStatus{At: 1}, nil
 }

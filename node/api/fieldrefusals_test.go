@@ -61,7 +61,7 @@ func recordFieldRefusals(t *testing.T, to route) string {
 	if to.path == "/api/audit" {
 		m.nodes.audit = openAudit(t)
 	}
-	send := func(q question) (status int, response string) {
+	send := func(q routeRequest) (status int, response string) {
 		r, w := httptest.NewRequest(q.method, "http://localhost"+q.path, strings.NewReader(q.body)), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/json")
 		before := m.store.Index()
@@ -75,12 +75,12 @@ func recordFieldRefusals(t *testing.T, to route) string {
 		return w.Code, describeResponse(w)
 	}
 	// Without run, GET /metrics is the Prometheus endpoint and ignores its other parameters.
-	g := &faultGenerator{asker{route: to, value: all.value, also: []string{"run"}}}
-	valid := g.ask()
+	g := &faultGenerator{requestBuilder{route: to, value: all.value, also: []string{"run"}}}
+	valid := g.build()
 
 	var out strings.Builder
 	var last, lastResponse string
-	record := func(f fault, q question) {
+	record := func(f fault, q routeRequest) {
 		status, response := send(q)
 		switch {
 		case f.change == noFault:
@@ -101,14 +101,14 @@ func recordFieldRefusals(t *testing.T, to route) string {
 	}
 	e := routeNamed(name)
 	for _, f := range queryFaults(valid.path, fieldsOf(e.query)) {
-		record(f, question{valid.method, f.value.(string), valid.body})
+		record(f, routeRequest{valid.method, f.value.(string), valid.body})
 	}
 	if fields := fieldsOf(e.body); fields != nil {
 		for _, f := range g.objectFaults("", g.fields(fields), fields) {
 			if to.path == "/api/add_issuer" && f.value.(object)["keys"] == nil {
 				continue // valid, and would make the node contact the issuer
 			}
-			record(f, question{valid.method, valid.path, jsonText(f.value)})
+			record(f, routeRequest{valid.method, valid.path, jsonText(f.value)})
 		}
 	}
 	if last == "" {
@@ -117,10 +117,10 @@ func recordFieldRefusals(t *testing.T, to route) string {
 	return fmt.Sprintf("\n%s\n%s -> %s\n", name, &out, lastResponse)
 }
 
-// fieldRefusalsFixture returns a furnished node whose workflow has the optional parameter x, the
+// fieldRefusalsFixture returns a populated node whose workflow has the optional parameter x, the
 // name that the generated requests use as a map key.
-func fieldRefusalsFixture(t *testing.T) (*memory, *Server, things) {
-	m, s, all := furnished(t, "shop")
+func fieldRefusalsFixture(t *testing.T) (*memoryNode, *Server, fieldValues) {
+	m, s, all := newPopulatedNode(t, "shop")
 	m.register(all["workspaceId"].(string), all["module"].(string), map[string]apitype.Definition{
 		all["target"].(string): {
 			Parameters: []apitype.Parameter{{Name: "x", Optional: true}},
@@ -180,7 +180,7 @@ var wrongValues = map[string][]any{
 
 // nestedExamples has valid values for nested fields, by the last two elements of their path,
 // where the generic ones are refused.
-var nestedExamples = things{
+var nestedExamples = fieldValues{
 	"grants[0].role": "read",
 	"cache.params":   true,
 	"defer.params":   true,
@@ -216,7 +216,7 @@ func queryFaults(valid string, parameters []field) (out []fault) {
 }
 
 // faultGenerator derives faulty request bodies from the schemas of a route.
-type faultGenerator struct{ asker }
+type faultGenerator struct{ requestBuilder }
 
 // objectFaults returns copies of a valid object, each with a fault in or below one field.
 func (g *faultGenerator) objectFaults(prefix string, valid object, fields []field) (out []fault) {
@@ -243,7 +243,7 @@ func (g *faultGenerator) faults(path string, schema object) []fault {
 		out = append(out, fault{path, jsonText(value), value})
 	}
 	for _, form := range forms {
-		if items, ok := form["items"].(object); ok && form["minItems"] == 2 { // a apitype.Argument
+		if items, ok := form["items"].(object); ok && form["minItems"] == 2 { // an apitype.Argument
 			out = append(out, wrapFaults(g.faults(path+"[1]", items), func(v any) any { return []any{"json", v} })...)
 		} else if ok {
 			out = append(out, wrapFaults(g.faults(path+"[0]", items), func(v any) any { return []any{v} })...)
@@ -252,7 +252,7 @@ func (g *faultGenerator) faults(path string, schema object) []fault {
 			out = append(out, wrapFaults(g.faults(path+".*", values), func(v any) any { return object{"x": v} })...)
 		}
 		if properties, ok := form["properties"].(object); ok {
-			valid := g.of("", form).(object)
+			valid := g.minimalValue("", form).(object)
 			var fields []field
 			for name, schema := range properties {
 				fields = append(fields, field{name: name, schema: schema.(object)})

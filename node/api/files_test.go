@@ -15,7 +15,7 @@ const fileSchema = `{"title": "a file", "type": "object", "properties": {"asset"
 
 func TestAnUploadIsAnArgument(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "m", map[string]apitype.Definition{"f": {Parameters: []apitype.Parameter{{Name: "files", Schema: json.RawMessage(`{"type":"array","items":` + fileSchema + `}`)}}}})
 	path := "/api/upload_file?workspaceId=" + w + "&name="

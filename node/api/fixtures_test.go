@@ -21,13 +21,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// things are what requests call one thing of each kind, by the names of fields and parameters.
-// Something that takes another form than a text has it.
-type things map[string]any
+// fieldValues maps field and parameter names to the values that identify one object of each kind in
+// a request. Values that are not strings keep their own type.
+type fieldValues map[string]any
 
-// furnish fills a workspace with one thing of each kind. All that people name or write there has
-// the word in it.
-func (m *memory) furnish(workspace, word string) things {
+// populate fills a workspace with one object of each kind. All user-supplied names and content
+// contain word.
+func (m *memoryNode) populate(workspace, word string) fieldValues {
 	m.t.Helper()
 	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace, Ensure: true}).WorkspaceID
 	base := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace + "-base", Ensure: true}).WorkspaceID
@@ -52,7 +52,7 @@ func (m *memory) furnish(workspace, word string) things {
 	argument := text("argument")
 	argument.References = []state.Reference{{Kind: "fragment", Format: "bytes", BlobKey: blob.KeyOf([]byte("content of " + workspace))}}
 	root := m.submit(w, module, word+"_flow", argument)
-	m.give(root.RunID, scheduler.Unlimited("anonymous"))
+	m.setDeskOwner(root.RunID, scheduler.Unlimited("anonymous"))
 	m.must(&scheduler.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
 	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{text("argument")}}).ExecutionID
@@ -65,14 +65,14 @@ func (m *memory) furnish(workspace, word string) things {
 	stream := m.must(&scheduler.OpenStream{Session: session, Execution: execution}).Stream
 	m.must(&scheduler.WriteStream{Session: session, Execution: execution, Items: []state.Value{text("item")}})
 
-	open(worker, scheduler.WorkerPrefix+workspace) // now, as it would take what runs above
+	open(worker, scheduler.WorkerPrefix+workspace) // only now, or it would be assigned the runs above
 	m.must(&scheduler.SetLimit{Workspace: w, Name: name, Most: 1})
 	m.must(&scheduler.SetCalendar{Name: "bank", Country: new("DE")})
 	for _, about := range []string{w, ""} {
 		m.must(&scheduler.PutAlert{Workspace: about, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(about, AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
-	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), plain["secret"].(string)),
+	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
 		Terms: state.WebhookTerms{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
 	for i, bundle := range []string{"aa", "bb"} {
@@ -90,7 +90,7 @@ func (m *memory) furnish(workspace, word string) things {
 	if err := m.blobs.PutKey(m.t.Context(), key, bytes.NewReader(content)); err != nil {
 		m.t.Fatal(err)
 	}
-	return things{
+	return fieldValues{
 		"workspaceId": w, "workspace": workspace, "baseId": base, "workspaces": w, "module": module, "moduleName": module, "target": word + "_flow", "workflow": module + "/" + word + "_flow",
 		"runId": root.RunID, "run": root.RunID, "runIds": []any{root.RunID}, "stepId": root.RunID + ":1", "step": "1", "executionId": execution, "execution": execution,
 		"streamId": stream, "stream": stream, "inputId": questions[0], "input": questions[0], "asset": m.asset(session, execution, word),
@@ -99,8 +99,8 @@ func (m *memory) furnish(workspace, word string) things {
 	}
 }
 
-// asset has an execution make an asset and gives its id.
-func (m *memory) asset(session, execution, name string) string {
+// asset creates an asset from an execution and returns its ID.
+func (m *memoryNode) asset(session, execution, name string) string {
 	m.t.Helper()
 	list, err := asset.Encode(asset.List{Name: &name, Entries: map[string]asset.Entry{name + ".txt": {BlobKey: strings.Repeat("ab", 32)}}})
 	if err != nil {
@@ -113,20 +113,20 @@ func (m *memory) asset(session, execution, name string) string {
 	return m.must(&scheduler.PersistAsset{Session: session, Execution: execution, Name: name, Count: 2, Size: 9, BlobKey: key}).Asset.ID
 }
 
-// plain are fields that name nothing in a workspace.
-var plain = things{
+// genericValues holds the values of fields that refer to nothing in a workspace.
+var genericValues = fieldValues{
 	"arguments": []any{}, "modules": []any{"new"}, "on": []any{"failed"}, "to": "https://localhost", "url": "https://localhost/issuer",
 	"secret": "correct horse battery staple",
 	"grants": []any{map[string]any{"role": "read"}},
 }
 
-// issuerKey is the public key of an issuer, which is not asked for it then.
+// issuerKey is an issuer's public key. Supplying it keeps the node from contacting the issuer.
 const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM","kid":"1"}]}`
 
-// oneOf are fields of which the description of a route says that one of several is needed, names
-// for what must not be there yet, and values of a form of their own. nil stands for what any other
-// request has.
-var oneOf = map[string]things{
+// routeOverrides holds, by route, fields of which the description requires one of several, names
+// that must not exist yet, and values with a special format. nil means the value that other
+// requests use.
+var routeOverrides = map[string]fieldValues{
 	"POST /api/submit_workflow":  {"workspaceId": nil},
 	"POST /api/create_schedule":  {"cron": "@daily", "name": "new"},
 	"POST /api/delete_calendar":  {"name": "bank"},
@@ -142,24 +142,24 @@ var oneOf = map[string]things{
 	"POST /hooks/{webhook}":      {"secret": nil},
 }
 
-// question is a request to a route, with the body as a text.
-type question struct{ method, path, body string }
+// routeRequest is a request to a route, with the body as a string.
+type routeRequest struct{ method, path, body string }
 
-// asker makes requests of the description of a route. They have what it calls required, and the
-// fields of oneOf.
-type asker struct {
+// requestBuilder builds requests from the description of a route. They contain the required fields
+// and those in routeOverrides.
+type requestBuilder struct {
 	route route
-	value func(field string) any // nil for a field that may have anything of its kind
-	also  []string               // optional fields that are to be there, too
-	form  int                    // which of several forms is taken, where there are some
-	forms int                    // how many there are, at most
+	value func(field string) any // returns nil if any value of the field's type will do
+	also  []string               // optional fields to include
+	form  int                    // which alternative to use, if there are several
+	forms int                    // the maximum number of alternatives
 }
 
-func (a *asker) ask() question {
+func (a *requestBuilder) build() routeRequest {
 	e := a.route
 	path := wildcard.ReplaceAllStringFunc(a.route.path, func(place string) string {
 		name := strings.Trim(place, "{.}")
-		if name == "workspace" { // in bodies, that is its name
+		if name == "workspace" { // in bodies, this field holds the name
 			name = "workspaceId"
 		}
 		text, _ := a.value(name).(string)
@@ -179,46 +179,46 @@ func (a *asker) ask() question {
 	}
 	if kind, raw := e.body.(content); raw && kind != "" && kind != "*/*" {
 		text, _ := a.value("content").(string)
-		return question{a.route.method, path, text}
+		return routeRequest{a.route.method, path, text}
 	}
 	if e.body == nil || e.body == content("*/*") {
-		return question{a.route.method, path, ""}
+		return routeRequest{a.route.method, path, ""}
 	}
 	body, err := json.Marshal(a.fields(fieldsOf(e.body)))
 	if err != nil {
 		panic(err)
 	}
-	return question{a.route.method, path, string(body)}
+	return routeRequest{a.route.method, path, string(body)}
 }
 
-func (a *asker) fields(all []field) map[string]any {
+func (a *requestBuilder) fields(all []field) map[string]any {
 	out := map[string]any{}
-	needed := oneOf[a.route.method+" "+a.route.path]
+	needed := routeOverrides[a.route.method+" "+a.route.path]
 	for _, f := range all {
 		value, special := needed[f.name]
 		if value != nil {
 			out[f.name] = value
 		} else if special || f.required || slices.Contains(a.also, f.name) {
-			out[f.name] = a.of(f.name, f.schema)
+			out[f.name] = a.minimalValue(f.name, f.schema)
 		}
 	}
 	return out
 }
 
-// of returns a value that fits a schema, with no more than it requires.
-func (a *asker) of(name string, schema object) any {
-	if name == "name" && strings.HasSuffix(a.route.path, "_trigger") { // it has that of its workflow
+// minimalValue returns a minimal value that satisfies schema.
+func (a *requestBuilder) minimalValue(name string, schema object) any {
+	if name == "name" && strings.HasSuffix(a.route.path, "_trigger") { // a trigger is named after its workflow
 		name = "workflow"
 	}
 	if value := a.value(name); value != nil {
 		return value
 	}
 	if ref, ok := schema["$ref"].(string); ok {
-		return a.of("", openAPI().schemas.components[ref[strings.LastIndexByte(ref, '/')+1:]].(object))
+		return a.minimalValue("", openAPI().schemas.components[ref[strings.LastIndexByte(ref, '/')+1:]].(object))
 	}
 	if forms, ok := schema["anyOf"].([]object); ok {
 		a.forms = max(a.forms, len(forms))
-		return a.of("", forms[a.form%len(forms)])
+		return a.minimalValue("", forms[a.form%len(forms)])
 	}
 	kind, _ := schema["type"].(string)
 	if kinds, ok := schema["type"].([]string); ok {
@@ -226,12 +226,12 @@ func (a *asker) of(name string, schema object) any {
 	}
 	switch kind {
 	case "array":
-		return []any{a.of("", schema["items"].(object))}
+		return []any{a.minimalValue("", schema["items"].(object))}
 	case "object":
 		out := map[string]any{}
 		required, _ := schema["required"].([]string)
 		for _, name := range required {
-			out[name] = a.of(name, schema["properties"].(object)[name].(object))
+			out[name] = a.minimalValue(name, schema["properties"].(object)[name].(object))
 		}
 		return out
 	case "integer", "number":
@@ -244,9 +244,9 @@ func (a *asker) of(name string, schema object) any {
 	return object{}
 }
 
-// mixed gives all requests to a route that name things of one workspace, of the other, or some of
-// each. Optional fields are added one by one.
-func mixed(to route, one, other things) (all []question) {
+// mixedRequests returns all requests to a route that refer to objects of one workspace, of the
+// other, or of both. Optional fields are added one at a time.
+func mixedRequests(to route, one, other fieldValues) (all []routeRequest) {
 	e := to
 	also := [][]string{nil}
 	for _, f := range slices.Concat(fieldsOf(e.query), fieldsOf(e.body)) {
@@ -255,41 +255,41 @@ func mixed(to route, one, other things) (all []question) {
 		}
 	}
 	for _, optional := range also {
-		var names []string // that the request has
+		var names []string // the fields of the request
 		note := func(name string) any {
 			if one[name] != nil && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
-			return cmp.Or(one[name], plain[name])
+			return cmp.Or(one[name], genericValues[name])
 		}
-		(&asker{route: to, value: note, also: optional}).ask()
+		(&requestBuilder{route: to, value: note, also: optional}).build()
 		for choice := range 1 << len(names) {
 			pick := func(name string) any {
 				if i := slices.Index(names, name); i >= 0 && choice>>i&1 == 1 {
 					return other[name]
 				}
-				return cmp.Or(one[name], plain[name])
+				return cmp.Or(one[name], genericValues[name])
 			}
-			all = append(all, (&asker{route: to, value: pick, also: optional}).ask())
+			all = append(all, (&requestBuilder{route: to, value: pick, also: optional}).build())
 		}
 	}
 	return all
 }
 
-// value gives values to an asker.
-func (t things) value(name string) any { return cmp.Or(t[name], plain[name]) }
+// value supplies field values to a requestBuilder.
+func (t fieldValues) value(name string) any { return cmp.Or(t[name], genericValues[name]) }
 
-// furnished returns a node with a workspace that has one thing of each kind.
-func furnished(t testing.TB, word string) (*memory, *Server, things) {
-	m := clocked(t)
+// newPopulatedNode returns a node with a workspace that has one object of each kind.
+func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldValues) {
+	m := newClockedNode(t)
 	s, _ := m.server(nil)
 	s.Prometheus = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Type", "text/plain") })
 	s.Authority = func(trust.Fingerprint) []byte { return nil }
-	m.must(&scheduler.AddIssuer{URL: plain["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: scheduler.RoleRead, Workspaces: []string{scheduler.Everywhere}}}, Keys: []byte(issuerKey)})
-	return m, s, m.furnish("default", word)
+	m.must(&scheduler.AddIssuer{URL: genericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: scheduler.RoleRead, Workspaces: []string{scheduler.Everywhere}}}, Keys: []byte(issuerKey)})
+	return m, s, m.populate("default", word)
 }
 
-// notAccepted are routes that refuse what fits their description, and why.
+// notAccepted maps the routes that refuse a request matching their description to the reason.
 var notAccepted = map[string]string{
 	"GET /login/start":           "there is no provider",
 	"GET /login/done":            "it sends nobody back",
@@ -302,18 +302,18 @@ var notAccepted = map[string]string{
 	"POST /api/rotate_logs":      "likewise",
 }
 
-// TestSmallestRequests: each route takes what its description requires, and no more is needed.
+// Each route accepts a request with only the fields that its description requires.
 func TestSmallestRequests(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
 		name := to.method + " " + to.path
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { // some wait
+			synctest.Test(t, func(t *testing.T) { // some routes block
 				for form, forms := 0, 1; form < forms; form++ {
-					_, s, all := furnished(t, "shop")
-					a := &asker{route: to, value: all.value, form: form}
-					q := a.ask()
+					_, s, all := newPopulatedNode(t, "shop")
+					a := &requestBuilder{route: to, value: all.value, form: form}
+					q := a.build()
 					forms = a.forms
 					rep := ask(s, q.method, q.path, q.body)
 					if (rep.Code >= 300) != (notAccepted[name] != "") {

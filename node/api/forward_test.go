@@ -10,12 +10,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestANodeThatIsBehindPassesReadsOn: all that needs what it does not have is answered by the
-// leader, once; changes are made once.
+// A lagging node forwards to the leader, once, every request that needs state that it lacks.
+// Changes are made once.
 func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 	t.Parallel()
-	leader, s, w, run := asking(t)
-	follower := newMemory(t) // has nothing yet
+	leader, s, w, run := nodeWithInputs(t)
+	follower := newMemoryNode(t) // has no state yet
 	follower.behind, follower.nodes.leader = true, s
 	late := follower.serve(Config{Logger: s.Logger})
 	for _, path := range []string{"/topics/workspaces", "/topics/workspaces/" + w + "/runs/" + run, "/api/runs?workspaceId=" + w} {
@@ -34,7 +34,7 @@ func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 	if leader.store.Index() != before+1 {
 		t.Errorf("the submission made %d changes", leader.store.Index()-before)
 	}
-	checkRefusal(t, ask(late, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never twice
+	checkRefusal(t, ask(late, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never forwarded twice
 	checkRefusal(t, ask(late, "GET", "/topics/workspaces/"+w+"/queue", "", "X-Project", "acme"), 404, "not_found", nil)
 	follower.nodes.leader = nil
 	refused := ask(late, "GET", "/topics/workspaces", "")
@@ -44,13 +44,13 @@ func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 	}
 }
 
-// TestPassedOnWithoutToken: a client cannot have its token left out on the way to the leader, nor
-// say that it needs none. A node that asks for no tokens can.
+// A client can neither get its token dropped during forwarding nor claim that it needs none. A node
+// that requires no tokens can.
 func TestPassedOnWithoutToken(t *testing.T) {
 	t.Parallel()
-	m, open, _, _ := asking(t)
+	m, open, _, _ := nodeWithInputs(t)
 	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true})
-	follower := newMemory(t)
+	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
 	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	unknown := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
@@ -59,8 +59,8 @@ func TestPassedOnWithoutToken(t *testing.T) {
 		checkRefusal(t, rep, 401, "unauthorized", nil)
 	}
 	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", anonymousHeader, "1", forwardedHeader, "1"), 401, "unauthorized", nil)
-	// The handshake of a worker arrives whole: it fails only because the recorder of this test has
-	// no connection to hand over.
+	// A worker's handshake is forwarded intact. It fails only because the test's recorder has no
+	// connection to hijack.
 	worker, _ := m.token(scheduler.RoleWorker, 0, "*")
 	if rep := ask(late, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
 		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); rep.Code != http.StatusNotImplemented {
@@ -72,12 +72,12 @@ func TestPassedOnWithoutToken(t *testing.T) {
 	}
 }
 
-// TestStreamEndsWhenItsNodeFallsBehind: its reader comes back and is passed on; otherwise it would
-// wait forever.
+// A stream ends when its node falls behind, so that the client reconnects and is forwarded.
+// Otherwise it would wait forever.
 func TestStreamEndsWhenItsNodeFallsBehind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		l, done := follow(context.Background(), s, "/topics/workspaces/"+w+"/runs/"+m.submit(w, "m", "flow").RunID)
 		l.next(t)
 		m.mu.Lock()

@@ -15,10 +15,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// FuzzStrangers sends whole requests without a valid token: they change nothing, and no handler
+// FuzzStrangers sends complete requests without a valid token. They change nothing, and no handler
 // panics.
 func FuzzStrangers(f *testing.F) {
-	m := newMemory(f)
+	m := newMemoryNode(f)
 	m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	s := m.serve(Config{Logger: hclog.NewNullLogger(), NeedsToken: true})
 	open := []string{"/healthz", "/readyz", "/ca.pem", "/api/logins", "/api/logout"}
@@ -40,9 +40,9 @@ func FuzzStrangers(f *testing.F) {
 	})
 }
 
-// FuzzBodies sends any body to the routes that change something, as a client that may do
-// everything: no handler panics or fails. A provider that is to be added would be asked over the
-// network, so that route is left out.
+// FuzzBodies sends arbitrary bodies to the mutating routes as a client with full permissions. No
+// handler may panic or fail. The route that adds an issuer is skipped, because it would contact the
+// issuer over the network.
 func FuzzBodies(f *testing.F) {
 	var posts []route
 	for _, to := range routes {
@@ -50,13 +50,13 @@ func FuzzBodies(f *testing.F) {
 			posts = append(posts, to)
 		}
 	}
-	_, _, all := furnished(f, "shop")
+	_, _, all := newPopulatedNode(f, "shop")
 	for i, to := range posts {
-		f.Add(uint(i), (&asker{route: to, value: all.value}).ask().body)
-		f.Add(uint(i), (&asker{route: to, value: all.value, also: optional(to)}).ask().body)
+		f.Add(uint(i), (&requestBuilder{route: to, value: all.value}).build().body)
+		f.Add(uint(i), (&requestBuilder{route: to, value: all.value, also: optionalFields(to)}).build().body)
 	}
 	f.Fuzz(func(t *testing.T, which uint, body string) {
-		_, s, _ := furnished(t, "shop")
+		_, s, _ := newPopulatedNode(t, "shop")
 		to := posts[which%uint(len(posts))]
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond) // some wait for runs
 		defer cancel()
@@ -69,8 +69,8 @@ func FuzzBodies(f *testing.F) {
 	})
 }
 
-// optional are all fields that a body may have and need not.
-func optional(to route) (names []string) {
+// optionalFields returns the optional fields of a route's body.
+func optionalFields(to route) (names []string) {
 	for _, f := range fieldsOf(to.body) {
 		if !f.required {
 			names = append(names, f.name)

@@ -10,10 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestCompressed: long documents are compressed for clients that accept it, short ones and those of
-// other clients are not.
+// Long documents are compressed for clients that accept it. Short documents, and responses to other
+// clients, are not.
 func TestCompressed(t *testing.T) {
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	const short, long = "/api/discover", "/topics/workspaces"
 	for i := range 50 {

@@ -14,9 +14,9 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// asking fills a node with a run that asks three things and waits for the first two.
-func asking(t testing.TB) (m *memory, s *Server, workspace, run string) {
-	m = clocked(t)
+// nodeWithInputs returns a node with a run that requests three inputs and waits for the first two.
+func nodeWithInputs(t testing.TB) (m *memoryNode, s *Server, workspace, run string) {
+	m = newClockedNode(t)
 	s, workspace = m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("shop.flows", "checkout"), taskTarget("shop.flows", "pay"))
 	root := m.submit(workspace, "shop.flows", "checkout")
@@ -39,7 +39,7 @@ func asking(t testing.TB) (m *memory, s *Server, workspace, run string) {
 
 func TestInputDocuments(t *testing.T) {
 	t.Parallel()
-	m, s, w, run := asking(t)
+	m, s, w, run := nodeWithInputs(t)
 	show := func(name, method, path, body string) {
 		t.Helper()
 		rep := ask(s, method, path, body)
@@ -66,7 +66,7 @@ func TestInputDocuments(t *testing.T) {
 	show("run_inputs", "GET", "/topics/workspaces/"+w+"/runs/"+run, "")
 }
 
-// ulidAt is the id of a request that was made at the time, milliseconds.
+// ulidAt returns the ID of a request made at the given time, in milliseconds.
 func ulidAt(ms int64) string {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(ms))
@@ -75,7 +75,7 @@ func ulidAt(ms int64) string {
 
 func TestAnswering(t *testing.T) {
 	t.Parallel()
-	_, s, w, run := asking(t)
+	_, s, w, run := nodeWithInputs(t)
 	body := func(id, more string) string { return `{"inputId":"` + run + `/` + id + `"` + more + `}` }
 	post := func(path, body string) int {
 		t.Helper()
@@ -99,7 +99,7 @@ func TestAnswering(t *testing.T) {
 	if rep := ask(s, "POST", "/api/get_input", body("i1", "")); !strings.Contains(rep.Body.String(), `"value":{"a":3,"b":"xxx`) {
 		t.Errorf("the large answer is shown as %.300s", rep.Body)
 	}
-	for target, value := range map[string]string{"i2": "false", "i3": "null", "i4": "0"} { // answers that look like none
+	for target, value := range map[string]string{"i2": "false", "i3": "null", "i4": "0"} { // answers that could be mistaken for no answer
 		if code := post("/api/respond_input", body(target, `,"value":`+value)); code != 200 {
 			t.Errorf("the answer %s: %d", value, code)
 		}
@@ -128,11 +128,10 @@ func TestAnswering(t *testing.T) {
 	}
 }
 
-// TestAnswersOnce: a request that is sent again, as its reply was lost, is answered as the first
-// time.
+// A request that is resent because its response was lost gets the same response as the first time.
 func TestAnswersOnce(t *testing.T) {
 	t.Parallel()
-	m, s, _, run := asking(t)
+	m, s, _, run := nodeWithInputs(t)
 	for path, id := range map[string]string{"/api/respond_input": "i2", "/api/dismiss_input": "i3"} {
 		body := `{"inputId":"` + run + `/` + id + `","requestId":"` + ulidAt(m.now()) + `"}`
 		for range 2 {
@@ -147,10 +146,10 @@ func TestAnswersOnce(t *testing.T) {
 	}
 }
 
-// TestQuestionsShowFiles: the newest files of the run are beside a question, until it is answered.
+// A question shows the newest files of the run until it is answered.
 func TestQuestionsShowFiles(t *testing.T) {
 	t.Parallel()
-	m, s, _, run := asking(t)
+	m, s, _, run := nodeWithInputs(t)
 	var want []string
 	for i := range 7 {
 		a := m.must(&scheduler.PersistAsset{Session: "sess1", Execution: run + ":1:1", Name: "plot", Count: 2, Size: int64(i), BlobKey: blob.KeyOf([]byte{byte(i)})})
@@ -181,7 +180,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 	}
 }
 
-// Lists show a question as people read it.
+// Lists show a question in readable form.
 func TestAQuestionOnOneLine(t *testing.T) {
 	t.Parallel()
 	in := &state.Input{Template: "\nPay **{amount} EUR** to {who}?\nIt cannot be taken back.", Placeholders: []state.Placeholder{

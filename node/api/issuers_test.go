@@ -21,7 +21,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// issuer is one that publishes nothing but its keys, as that of Coflux 0.11 does.
+// issuer is a fake issuer that publishes only its keys, like that of Coflux 0.11.
 type issuer struct {
 	t     *testing.T
 	url   string
@@ -31,7 +31,7 @@ type issuer struct {
 
 func newIssuer(t *testing.T, keys ...jose.JSONWebKey) *issuer {
 	i := &issuer{t: t}
-	i.has(keys...)
+	i.setKeys(keys...)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/.well-known/jwks.json" {
 			http.NotFound(w, r)
@@ -45,8 +45,8 @@ func newIssuer(t *testing.T, keys ...jose.JSONWebKey) *issuer {
 	return i
 }
 
-// has changes the keys that the issuer publishes.
-func (i *issuer) has(keys ...jose.JSONWebKey) {
+// setKeys replaces the keys that the issuer publishes.
+func (i *issuer) setKeys(keys ...jose.JSONWebKey) {
 	var set jose.JSONWebKeySet
 	for _, k := range keys {
 		set.Keys = append(set.Keys, k.Public())
@@ -62,8 +62,8 @@ func edKey(t *testing.T, id string) jose.JSONWebKey {
 	return jose.JSONWebKey{Key: private, KeyID: id, Algorithm: "EdDSA"}
 }
 
-// sign makes a token for ann and this mesh that is valid for an hour, but for what changes says;
-// nil removes a claim.
+// sign returns a token for ann and this mesh that is valid for an hour. changes overrides claims; a
+// nil value removes the claim.
 func (i *issuer) sign(key any, id string, algorithm jose.SignatureAlgorithm, changes map[string]any) string {
 	i.t.Helper()
 	claims := map[string]any{"iss": i.url, "sub": "ann", "aud": "mesh", "exp": time.Now().Add(time.Hour).Unix(), "groups": []string{"dev", "ops"}}
@@ -88,11 +88,11 @@ func (i *issuer) sign(key any, id string, algorithm jose.SignatureAlgorithm, cha
 	return token
 }
 
-func as(token string) []string { return []string{"Authorization", "Bearer " + token} }
+func bearerHeader(token string) []string { return []string{"Authorization", "Bearer " + token} }
 
-// withTokens is a mesh whose clients need tokens, and one of its administrators.
-func withTokens(t *testing.T) (m *memory, s *Server, root string) {
-	m = newMemory(t)
+// withTokens returns a mesh that requires tokens, and an administrator's token.
+func withTokens(t *testing.T) (m *memoryNode, s *Server, root string) {
+	m = newMemoryNode(t)
 	open, _ := m.server(nil)
 	s = m.serve(Config{Logger: open.Logger, NeedsToken: true})
 	root, _ = m.token(scheduler.RoleAdmin, 0, "*")
@@ -101,12 +101,13 @@ func withTokens(t *testing.T) (m *memory, s *Server, root string) {
 
 func (i *issuer) add(s *Server, root, rest string) {
 	i.t.Helper()
-	if rep := ask(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+rest+`}`, as(root)...); rep.Code != 204 {
+	if rep := ask(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+rest+`}`, bearerHeader(root)...); rep.Code != 204 {
 		i.t.Fatalf("%d %s", rep.Code, rep.Body)
 	}
 }
 
-// TestTokensOfIssuers: only what the issuer has signed, for this mesh and for now, gives access.
+// Access requires a token that the issuer signed, that is for this mesh and that is currently
+// valid.
 func TestTokensOfIssuers(t *testing.T) {
 	t.Parallel()
 	_, s, root := withTokens(t)
@@ -147,65 +148,65 @@ func TestTokensOfIssuers(t *testing.T) {
 		{"nothing", "..", 401},
 		{"endless", valid + strings.Repeat("A", 20<<10), 401},
 	} {
-		rep := ask(s, "GET", "/topics/workspaces", "", as(tt.token)...)
+		rep := ask(s, "GET", "/topics/workspaces", "", bearerHeader(tt.token)...)
 		if rep.Code != tt.want {
 			t.Errorf("%s: %d %s", tt.name, rep.Code, rep.Body)
 		}
 	}
 }
 
-// TestNewKeysOfIssuers: a new key is found at once, but requests cannot make the node ask the
-// issuer again and again.
+// A new key is found immediately, but requests cannot make the node query the issuer repeatedly.
 func TestNewKeysOfIssuers(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
 	old, next := edKey(t, "old"), edKey(t, "next")
 	i := newIssuer(t, old)
 	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"read"}]`)
-	i.has(next)
-	// Another node has not asked yet, and finds the new key. The first finds it in the state.
+	i.setKeys(next)
+	// Another node has not queried the issuer yet, and finds the new key. The first finds it in the
+	// state.
 	other := m.serve(Config{Logger: s.Logger, NeedsToken: true})
 	for _, at := range []*Server{other, s} {
-		if rep := ask(at, "GET", "/topics/workspaces", "", as(i.sign(next.Key, "next", jose.EdDSA, nil))...); rep.Code != 200 {
+		if rep := ask(at, "GET", "/topics/workspaces", "", bearerHeader(i.sign(next.Key, "next", jose.EdDSA, nil))...); rep.Code != 200 {
 			t.Fatalf("%d %s", rep.Code, rep.Body)
 		}
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", as(i.sign(old.Key, "old", jose.EdDSA, nil))...), 401, "unauthorized", nil)
+	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "old", jose.EdDSA, nil))...), 401, "unauthorized", nil)
 	before := i.asked.Load()
 	for range 20 {
-		checkRefusal(t, ask(other, "GET", "/topics/workspaces", "", as(i.sign(old.Key, "any", jose.EdDSA, nil))...), 401, "unauthorized", nil)
+		checkRefusal(t, ask(other, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "any", jose.EdDSA, nil))...), 401, "unauthorized", nil)
 	}
 	if got := i.asked.Load(); got != before {
 		t.Errorf("unknown keys had the issuer asked %d times more", got-before)
 	}
 }
 
-// TestIssuersWithoutNetwork: keys from a file are enough, and the issuer is never asked.
+// Keys from a file are sufficient, and the issuer is never contacted.
 func TestIssuersWithoutNetwork(t *testing.T) {
 	t.Parallel()
 	_, s, root := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
-	checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"http://127.0.0.1:1","audiences":["mesh"],"grants":[{"role":"read"}]}`, as(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
-	checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"http://login.example.com","audiences":["mesh"],"grants":[{"role":"read"}]}`, as(root)...), 400, "bad_request", map[string]any{"url": "invalid"})
+	checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"http://127.0.0.1:1","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
+	checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"http://login.example.com","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"url": "invalid"})
 	for _, bad := range []string{`[]`, `{"keys":[]}`, `{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}`} {
-		checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`","audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+bad+`}`, as(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
+		checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`","audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+bad+`}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
 	}
 	keys, err := json.Marshal(i.keys.Load())
 	if err != nil {
 		t.Fatal(err)
 	}
 	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+string(keys))
-	if rep := ask(s, "GET", "/topics/workspaces", "", as(i.sign(key.Key, "a", jose.EdDSA, nil))...); rep.Code != 200 {
+	if rep := ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...); rep.Code != 200 {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", as(i.sign(key.Key, "b", jose.EdDSA, nil))...), 401, "unauthorized", nil)
+	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "b", jose.EdDSA, nil))...), 401, "unauthorized", nil)
 	if i.asked.Load() != 0 {
 		t.Error("the issuer was asked")
 	}
 }
 
-// TestUsersOfIssuers: what a user may do follows from the claims; the user is named, and stays out
+// A user's permissions follow from the claims. The user is identified by name, and loses access
 // once the issuer is removed.
 func TestUsersOfIssuers(t *testing.T) {
 	t.Parallel()
@@ -215,7 +216,7 @@ func TestUsersOfIssuers(t *testing.T) {
 	i := newIssuer(t, key)
 	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"admin","claim":"email","value":"ann@example.com"},
 		{"role":"submit","workspaces":["{workspaces}"]},{"role":"read","workspaces":["default"],"claim":"groups","value":"ops"}]`)
-	user := func(changes map[string]any) []string { return as(i.sign(key.Key, "a", jose.EdDSA, changes)) }
+	user := func(changes map[string]any) []string { return bearerHeader(i.sign(key.Key, "a", jose.EdDSA, changes)) }
 	for _, tt := range []struct {
 		claims     map[string]any
 		role       string
@@ -248,24 +249,24 @@ func TestUsersOfIssuers(t *testing.T) {
 	if got := newActor(m.store.View(), m.store.View().Run(run.RunID).CreatedBy); *got != (apitype.Actor{Type: "user", ExternalID: "ann", Name: "ann"}) {
 		t.Errorf("the run was created by %+v", got)
 	}
-	if rep := ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, as(root)...); rep.Code != 204 {
+	if rep := ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...); rep.Code != 204 {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 	checkRefusal(t, ask(s, "GET", "/api/discover", "", writer...), 401, "unauthorized", nil)
-	checkRefusal(t, ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, as(root)...), 404, "not_found", nil)
+	checkRefusal(t, ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...), 404, "not_found", nil)
 }
 
-// TestIssuersOfProjects: users of an issuer that was added for a project see no other.
+// Users of an issuer that was added for one project see no other project.
 func TestIssuersOfProjects(t *testing.T) {
 	t.Parallel()
 	_, s, root := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	body := `{"url":"` + i.url + `","audiences":["mesh"],"grants":[{"role":"admin"}]}`
-	if rep := ask(s, "POST", "/api/add_issuer", body, append(as(root), "X-Project", "acme")...); rep.Code != 204 {
+	if rep := ask(s, "POST", "/api/add_issuer", body, append(bearerHeader(root), "X-Project", "acme")...); rep.Code != 204 {
 		t.Fatalf("%d %s", rep.Code, rep.Body)
 	}
-	user := as(i.sign(key.Key, "a", jose.EdDSA, nil))
+	user := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))
 	if doc := ask(s, "GET", "/topics/workspaces", "", user...); doc.Body.String() != "{}\n" {
 		t.Errorf("the user sees %s", doc.Body)
 	}
@@ -273,38 +274,37 @@ func TestIssuersOfProjects(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/topics/issuers", "", user...), 403, "forbidden", nil)
 }
 
-// TestPassedOnTokensOfIssuers: the node that leads looks at the token again, with the host that the
-// client has called.
+// The leader verifies a forwarded token again, against the host that the client called.
 func TestPassedOnTokensOfIssuers(t *testing.T) {
 	t.Parallel()
 	_, leader, root := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	i.add(leader, root, `"audiences":["team:{host}"],"grants":[{"role":"read"}]`)
-	follower := newMemory(t)
+	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
 	late := follower.serve(Config{Logger: leader.Logger, NeedsToken: true, AllowedHosts: []string{"node2"}})
-	token := as(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:node2:7777"}))
+	token := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:node2:7777"}))
 	if rep := ask(late, "GET", "/topics/workspaces", "", append(token, "Host", "node2:7777")...); rep.Code != 200 {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
-	// A token that was made for another machine is of no use here, whatever host the client names.
-	stolen := as(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:stranger:7777"}))
+	// A token issued for another machine is invalid here, whatever host the client names.
+	stolen := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:stranger:7777"}))
 	for _, at := range []*Server{leader, late} {
 		checkRefusal(t, ask(at, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", verifiedHostHeader, "stranger:7777")...), 401, "unauthorized", nil)
 	}
-	// A client cannot say by itself what host it has called.
+	// A client cannot set the verified host itself.
 	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", append(token, verifiedHostHeader, "node2:7777")...), 401, "unauthorized", nil)
 }
 
-// TestLogoutEndsLogin: the token of a login with a provider is of no use any more, and others are.
+// Logout invalidates the token of a provider login, but not other tokens.
 func TestLogoutEndsLogin(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	i.add(s, root, `"clientId":"mesh","grants":[{"role":"read"}]`)
-	checkRefusal(t, ask(s, "GET", "/api/discover", "", as(i.sign(key.Key, "a", jose.EdDSA, nil))...), 401, "unauthorized", nil) // it is for logins only
+	checkRefusal(t, ask(s, "GET", "/api/discover", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...), 401, "unauthorized", nil) // it is for logins only
 	login := trust.NewToken(trust.APIPrefix, trust.Fingerprint{})
 	m.must(&scheduler.CreateToken{Hash: login.Hash(), Role: "read", Workspaces: []string{"*"}, Issuer: m.store.View().IssuerByURL(i.url).ID, User: "ann"})
 	for token, want := range map[string]int{login.Text(): 401, root: 200} {

@@ -9,21 +9,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// fakeEntries are log lines, or points and definitions of metrics.
+// fakeEntries holds log lines, or metric points and definitions.
 type fakeEntries struct {
-	mu      sync.Mutex // guards the rest
-	page    int        // how many entries a page has
-	list    []journal.Entry
-	asked   journal.Query // the last one
-	slow    bool          // queries take too long
-	signals []chan struct{}
+	mu        sync.Mutex // guards the rest
+	page      int        // entries per page
+	list      []journal.Entry
+	lastQuery journal.Query // the last query
+	slow      bool          // queries take too long
+	signals   []chan struct{}
 }
 
-// Query gives pages whose cursor is the number of entries read.
+// Query returns pages whose cursor is the number of entries read.
 func (f *fakeEntries) Query(_ context.Context, q journal.Query) (page journal.Page, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked = q
+	f.lastQuery = q
 	if f.slow {
 		return page, context.DeadlineExceeded
 	}
@@ -79,7 +79,7 @@ func (f *fakeEntries) Signal(string) (<-chan struct{}, func()) {
 	return ch, func() {}
 }
 
-// say logs a line of the run R.
-func (f *fakeEntries) say(text string) {
+// addLine appends a log line for the run R.
+func (f *fakeEntries) addLine(text string) {
 	_ = f.Append("", []journal.Entry{{RunID: "R", ExecutionID: "R:1:1", Timestamp: int64(len(f.list)), Level: 1, Template: &text}})
 }

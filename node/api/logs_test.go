@@ -11,10 +11,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// TestQueriesOfLogs: what the parameters ask the journals for.
+// TestQueriesOfLogs checks how request parameters translate into journal queries.
 func TestQueriesOfLogs(t *testing.T) {
 	t.Parallel()
-	m, s, _, run := asking(t) // step 1 has called shop.flows/pay, which is step 2
+	m, s, _, run := nodeWithInputs(t) // step 1 has called shop.flows/pay, which is step 2
 	none := journal.Steps{{math.MaxInt, math.MaxInt}}
 	for query, want := range map[string]journal.Query{
 		"last=50":                              {Back: true, Limit: 50},
@@ -31,7 +31,7 @@ func TestQueriesOfLogs(t *testing.T) {
 		want.RunID = run
 		if rep := ask(s, "GET", "/logs?run="+run+"&"+query, ""); rep.Code != 200 {
 			t.Errorf("%s: %d %s", query, rep.Code, rep.Body)
-		} else if diff := cmp.Diff(want, m.logs.asked); diff != "" {
+		} else if diff := cmp.Diff(want, m.logs.lastQuery); diff != "" {
 			t.Errorf("%s: %s", query, diff)
 		}
 	}
@@ -44,10 +44,11 @@ func TestQueriesOfLogs(t *testing.T) {
 	}
 }
 
-// TestLogAsText: whole, over several pages, and nothing in it can steer what shows it.
+// The plain-text log is complete across several pages, and nothing in it can control the program
+// that displays it.
 func TestLogAsText(t *testing.T) {
 	t.Parallel()
-	m, s, _, run := asking(t)
+	m, s, _, run := nodeWithInputs(t)
 	m.logs.page = 1
 	for i, text := range []string{"\x1b[36msales\x1b[0m low\n", "two\nlines \x1b[2J", "100 %"} {
 		m.logs.list = append(m.logs.list, journal.Entry{RunID: run, ExecutionID: run + ":2:1", Timestamp: testStart + int64(i), Level: 1 + 2*i, Template: &text})

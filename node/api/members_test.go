@@ -11,7 +11,7 @@ import (
 
 func TestRemoveNode(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	now := int64(1_800_000_000_000)
 	m.now = func() int64 { now++; return now }
 	s, _ := m.server(nil)
@@ -54,7 +54,7 @@ func TestRemoveNode(t *testing.T) {
 	wants(`{"node":"b"}`, 200, `"waitsFor":"because"`)
 	wants(`{"node":"b","action":"look"}`, 200, `"waitsFor":"because"`)
 
-	// Another machine comes under the same name: which one is meant must be said.
+	// Another machine joins under the same name, so the request must specify which one it means.
 	see("N3", "b")
 	wants(`{"node":"b"}`, 409, "ambiguous_node", "N2", "N3")
 	m.must(&scheduler.RemoveMember{ID: "N2"})

@@ -11,11 +11,10 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// TestMemoInTheRunDocument shows keys, and each call that found what was there among the children,
-// once.
+// The run document shows memo keys, and lists each memo hit once among the children.
 func TestMemoInTheRunDocument(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"), taskTarget("m", "pay"))
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "memo": true})

@@ -10,7 +10,7 @@ import (
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("S1", "n1", "alpha", workflowTarget("m", "flow"))
 	a := m.submit(w, "m", "flow")
@@ -45,10 +45,10 @@ func TestMetrics(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/metrics?run="+a.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
 }
 
-// TestRunsShowDefinitionsOfMetrics: per execution, the first of a key.
+// Each execution shows the first definition of each metric key.
 func TestRunsShowDefinitionsOfMetrics(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("S1", "n1", "alpha", workflowTarget("m", "flow"))
 	a := m.submit(w, "m", "flow")

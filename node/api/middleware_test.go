@@ -15,7 +15,7 @@ import (
 
 func TestHosts(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	tests := []struct {
 		host string
 		ok   bool
@@ -38,11 +38,11 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// TestAnyNameWithAToken: a client with a token may call the node by a name that it does not know.
-// What a browser remembers is not enough.
+// A client with a token may use a host name that the node does not know. Credentials that a browser
+// stores are not enough.
 func TestAnyNameWithAToken(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	plain, _ := m.server(nil)
 	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true})
 	token, _ := m.token(scheduler.RoleRead, 0, "*")
@@ -62,7 +62,7 @@ func TestAnyNameWithAToken(t *testing.T) {
 
 func TestAddressOfTheConnectionIsAHost(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	for host, want := range map[string]int{"": 200, "evil.test": 421, "192.0.2.7": 421} {
@@ -81,7 +81,7 @@ func TestAddressOfTheConnectionIsAHost(t *testing.T) {
 
 func TestOrigins(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`
 	tests := []struct {
@@ -130,7 +130,7 @@ func TestOrigins(t *testing.T) {
 func TestHeaders(t *testing.T) {
 	t.Parallel()
 	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("page")) })
-	s, _ := newMemory(t).server(page)
+	s, _ := newMemoryNode(t).server(page)
 	for path, policy := range map[string]string{"/": uiPolicy, "/app.js": uiPolicy, "/api/nodes": plainPolicy, "/logs?run=R": plainPolicy} {
 		w := ask(s, "GET", path, "")
 		if w.Code != 200 || w.Header().Get("Content-Security-Policy") != policy || w.Header().Get("X-Content-Type-Options") != "nosniff" {
@@ -149,33 +149,32 @@ func TestHeaders(t *testing.T) {
 	}
 }
 
-// deadlines is a writer that notes its deadlines.
-type deadlines struct {
+// deadlineRecorder is a ResponseWriter that records its read deadlines.
+type deadlineRecorder struct {
 	*httptest.ResponseRecorder
 	read []time.Time
 }
 
-func (d *deadlines) SetReadDeadline(t time.Time) error  { d.read = append(d.read, t); return nil }
-func (d *deadlines) SetWriteDeadline(t time.Time) error { return nil }
+func (d *deadlineRecorder) SetReadDeadline(t time.Time) error  { d.read = append(d.read, t); return nil }
+func (d *deadlineRecorder) SetWriteDeadline(t time.Time) error { return nil }
 
-// TestReadDeadlines: a body has to arrive in time, and no deadline is left behind that would end
-// the request later.
+// A body must arrive in time, and no deadline is left set that would abort the request later.
 func TestReadDeadlines(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
-	get := &deadlines{ResponseRecorder: httptest.NewRecorder()}
+	s, _ := newMemoryNode(t).server(nil)
+	get := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	s.Handler().ServeHTTP(get, httptest.NewRequest("GET", "http://localhost/healthz", nil))
 	if len(get.read) != 0 {
 		t.Errorf("a request without body got %v", get.read)
 	}
-	post := &deadlines{ResponseRecorder: httptest.NewRecorder()}
+	post := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	r := httptest.NewRequest("POST", "http://localhost/api/create_workspace", strings.NewReader(`{"name":"x"}`))
 	r.Header.Set("Content-Type", "application/json")
 	s.Handler().ServeHTTP(post, r)
 	if len(post.read) != 2 || post.read[0].IsZero() || !post.read[1].IsZero() {
 		t.Errorf("deadlines %v (%s)", post.read, post.Body)
 	}
-	broken := &deadlines{ResponseRecorder: httptest.NewRecorder()}
+	broken := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	r = httptest.NewRequest("POST", "http://localhost/api/create_workspace", iotest.ErrReader(os.ErrDeadlineExceeded))
 	r.Header.Set("Content-Type", "application/json")
 	s.Handler().ServeHTTP(broken, r)
@@ -188,20 +187,20 @@ func TestReadDeadlines(t *testing.T) {
 func TestPanicIsAnswered(t *testing.T) {
 	t.Parallel()
 	page := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
-	s, _ := newMemory(t).server(page)
+	s, _ := newMemoryNode(t).server(page)
 	checkRefusal(t, ask(s, "GET", "/", ""), 500, "internal", nil)
 }
 
 func TestRoutes(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
-	// Reads with a body, as ids of inputs have a slash, and those of runs are many.
+	// Reads that take a body, because input IDs contain a slash and there can be many run IDs.
 	asked := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
 	for _, r := range routes {
 		if r.needs.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
 			t.Errorf("%s %s is not a whole row of the table", r.method, r.path)
 		}
-		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !asked[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has a secret of its own
+		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !asked[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has its own secret
 			t.Errorf("%s %s changes things with permission %q", r.method, r.path, r.needs.role)
 		}
 		if !isRoute(strings.ReplaceAll(r.path, "{", "x")) {
@@ -226,10 +225,11 @@ func TestValidOrigin(t *testing.T) {
 	}
 }
 
-// TestSharing: pages of the origins that were named may use the node, all others see nothing of it.
+// CORS allows pages from the configured origins to use the node. All others can read nothing from
+// it.
 func TestSharing(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	plain, w := m.server(nil)
 	s := m.serve(Config{Logger: plain.Logger, AllowedOrigins: []string{"https://Flows.example.com", "http://localhost:*", "https://*.dev.test"}})
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`

@@ -13,11 +13,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestNodesOfOtherWorkspaces: whose workspace a token does not include is listed without what it
-// serves, and says so.
+// A node whose workspace the token does not cover is listed without what it serves, and is marked
+// as such.
 func TestNodesOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	why := "RuntimeError: postgres://joe:pw@db"
 	m.nodes.doc = apitype.Nodes{Nodes: []apitype.Node{
@@ -36,15 +36,15 @@ func TestNodesOfOtherWorkspaces(t *testing.T) {
 	}
 }
 
-// fakeNodes are a mesh of which only the leader answers.
+// fakeNodes is a mesh in which only the leader responds.
 type fakeNodes struct {
-	t       testing.TB
-	doc     apitype.Nodes
-	unready string
-	audit   *audit.Log
-	leader  *Server      // nil if it cannot be reached
-	older   http.Handler // if set, it answers in place of leader
-	passed  string       // the node that a request was passed on to
+	t           testing.TB
+	doc         apitype.Nodes
+	unready     string
+	audit       *audit.Log
+	leader      *Server      // nil if it cannot be reached
+	older       http.Handler // if set, it answers in place of leader
+	forwardedTo string       // the node that a request was forwarded to
 }
 
 func (n *fakeNodes) List(context.Context) apitype.Nodes {
@@ -68,7 +68,7 @@ func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, [
 }
 
 func (n *fakeNodes) PassOn(w http.ResponseWriter, r *http.Request, node string) error {
-	n.passed = node
+	n.forwardedTo = node
 	if n.older != nil {
 		return ProxyTo("leader", leaderTransport{n.older}, w, r)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestBadLogin: a person reads whole sentences, also if nothing is known that would help.
+// The login error page shows complete sentences, even if there is no hint.
 func TestBadLogin(t *testing.T) {
 	t.Parallel()
 	for want, e := range map[string]*apitype.Error{

@@ -155,7 +155,7 @@ func TestFieldsAreDescribed(t *testing.T) {
 // one of its fields.)
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	for _, c := range sections {
 		for _, e := range c.routes {
 			if _, raw := e.body.(content); raw || e.body == nil || e.name() == "POST /api/set_history" || !strings.HasPrefix(e.name(), "POST ") {
@@ -165,7 +165,7 @@ func TestRequiredFields(t *testing.T) {
 			var refusal struct{ Details map[string]string }
 			_ = json.Unmarshal(w.Body.Bytes(), &refusal)
 			for _, f := range fieldsOf(e.body) {
-				if _, special := oneOf[e.name()][f.name]; special && !f.required {
+				if _, special := routeOverrides[e.name()][f.name]; special && !f.required {
 					continue // that or another field
 				}
 				if missing := refusal.Details[f.name] != ""; missing != f.required {

@@ -8,13 +8,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestRegisteredOptions submits a workflow that is registered with every option. A submission that
-// says nothing gets all of them, and each can be turned off or replaced alone.
+// TestRegisteredOptions submits a workflow that is registered with every option. A submission
+// without options inherits all of them, and each can be disabled or overridden individually.
 func TestRegisteredOptions(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	changed(t, s, "register_manifests", `{"workspaceId":"`+w+`","manifests":{"m":{"t":{"parameters":[{"name":"x"}],"waitFor":[0],"delay":5000,
+	mustChange(t, s, "register_manifests", `{"workspaceId":"`+w+`","manifests":{"m":{"t":{"parameters":[{"name":"x"}],"waitFor":[0],"delay":5000,
 		"cache":{"params":[0],"maxAge":60000},"defer":{"params":true},"retries":{"limit":3,"backoffMin":1,"backoffMax":2},"recurrent":true,"timeout":7000,
 		"requires":{"gpu":true},"memo":true,"durable":true}}}}`)
 	options := func(given map[string]string) map[string]any {

@@ -6,10 +6,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestProfile: Go's profiles are there only where they were asked for.
+// Go's pprof profiles are served only if enabled.
 func TestProfile(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	closed, _ := m.server(nil)
 	checkRefusal(t, ask(closed, "GET", "/debug/pprof/goroutine", ""), 404, "not_found", nil)
 	checkRefusal(t, ask(closed, "GET", "/debug/vars", ""), 404, "not_found", nil)

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 )
 
-// shared are the routes that show nothing of a project, and why.
-var shared = map[string]string{
+// projectlessRoutes maps the routes that expose no project data to the reason.
+var projectlessRoutes = map[string]string{
 	"GET /healthz": "of the process", "GET /readyz": "of the node", "GET /ca.pem": "of the mesh", "GET /api/discover": "of the program", "POST /api/login": "tokens belong to the whole mesh", "POST /api/logout": "likewise",
 	"GET /debug/pprof/{name...}": "of the process", "GET /api/backup": "the whole mesh, for those who keep it",
 	"GET /api/audit":        "likewise, for those who look after it",
@@ -28,20 +28,20 @@ var shared = map[string]string{
 	"POST /api/set_history": "the mesh's own settings have no project; with a workspace: TestHistoryOfOtherProjects",
 }
 
-// TestRoutesKeepProjectsApart asks every route for things of one project, from another and from
-// that one.
+// TestRoutesKeepProjectsApart requests one project's objects from every route, both from another
+// project and from the same one.
 func TestRoutesKeepProjectsApart(t *testing.T) {
 	t.Parallel()
 	for _, route := range routes {
 		name := route.method + " " + route.path
-		if shared[name] != "" {
+		if projectlessRoutes[name] != "" {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { // some wait
-				m, s, all := furnished(t, "shop")
-				q := (&asker{route: route, value: all.value, also: []string{"workspaceId", "baseId"}}).ask()
+			synctest.Test(t, func(t *testing.T) { // some routes block
+				m, s, all := newPopulatedNode(t, "shop")
+				q := (&requestBuilder{route: route, value: all.value, also: []string{"workspaceId", "baseId"}}).build()
 				before := m.store.Index()
 				entries, points := len(m.logs.list), len(m.metrics.list)
 				foreign := ask(s, q.method, q.path, q.body, "X-Project", "acme")
@@ -61,6 +61,6 @@ func TestRoutesKeepProjectsApart(t *testing.T) {
 
 func TestHistoryOfOtherProjects(t *testing.T) {
 	t.Parallel()
-	_, s, w, _ := asking(t)
+	_, s, w, _ := nodeWithInputs(t)
 	checkRefusal(t, ask(s, "POST", "/api/set_history", `{"workspaceId":"`+w+`","keepRuns":1}`, "X-Project", "acme"), 404, "not_found", nil)
 }

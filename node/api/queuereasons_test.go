@@ -11,12 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A run says which of its steps no node can take, also those of the workflows that it called, and
-// when that changes.
+// A run reports which of its steps no node can run, including those of the workflows that it
+// called, and sends updates when that changes.
 func TestWhyARunWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		call := func(n int64, parent, module string, kind state.TargetType) state.ExecutionID {
 			session := m.store.View().Execution(executionID(parent)).Session
@@ -62,7 +62,7 @@ func TestWhyARunWaits(t *testing.T) {
 			t.Errorf("%q", got)
 		}
 		// The workflow that was called runs now, and calls a task that no node serves.
-		m.submit(w, "m", "flow") // with which the scheduler gives it to the new session
+		m.submit(w, "m", "flow") // makes the scheduler assign it to the new session
 		inner := m.store.View().Execution(flowCall).Result.Link
 		call(1, inner, "deep", state.TypeTask)
 		deep := "no node serves the task deep/t in this workspace: deploy it, or start one with --repo deep. If it has the module, 'coflux nodes' says why that cannot be imported"

@@ -14,7 +14,7 @@ import (
 func TestReadStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		id := m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
 		write := func(first int64, ending *state.Ending, items ...string) {

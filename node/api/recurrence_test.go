@@ -7,11 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestRecurrence shows which attempt follows a round that gave nothing, and waits for the one that
-// gives something.
+// TestRecurrence checks which attempt follows a round that returned nothing, and waits for the one
+// that returns a value.
 func TestRecurrence(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"))
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "recurrent": true})

@@ -12,7 +12,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// refusal is the document of an error.
+// refusal is the body of an error response.
 type refusal struct {
 	Code    string `json:"error"`
 	Message string `json:"message"`
@@ -20,7 +20,7 @@ type refusal struct {
 	Details any    `json:"details"`
 }
 
-// checkRefusal checks that a reply is a refusal with this status and code, in a sentence.
+// checkRefusal checks that w is a refusal with the given status and code, and with a message.
 func checkRefusal(t *testing.T, w *httptest.ResponseRecorder, status int, code string, details any) {
 	t.Helper()
 	var doc refusal
@@ -40,10 +40,10 @@ func checkRefusal(t *testing.T, w *httptest.ResponseRecorder, status int, code s
 
 type details = map[string]any
 
-// TestBadBodies: each bad input is answered with a stable code and a sentence, and changes nothing.
+// Each bad input gets a stable code and a message, and changes nothing.
 func TestBadBodies(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	submit := func(extra string) string {
 		return `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]` + extra + `}`
@@ -138,7 +138,7 @@ func TestBadBodies(t *testing.T) {
 
 func TestBadPaths(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	other := ask(s, "POST", "/api/create_workspace", `{"name":"a"}`, "X-Project", "acme")
 	if other.Code != 200 {
@@ -206,7 +206,7 @@ func TestBadPaths(t *testing.T) {
 
 func TestWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"}).RunID
 	m.noQuorum = true
@@ -222,7 +222,7 @@ func TestWithoutQuorum(t *testing.T) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}
 	}
-	checkRefusal(t, ask(s, "GET", "/logs?run=R", ""), 503, "no_quorum", nil) // perhaps it is of another project
+	checkRefusal(t, ask(s, "GET", "/logs?run=R", ""), 503, "no_quorum", nil) // the run may belong to another project
 	m.nodes.unready = "no leader is known"
 	if w := ask(s, "GET", "/readyz", ""); w.Code != 503 || strings.TrimSpace(w.Body.String()) != `{"ready":false,"reason":"no leader is known"}` {
 		t.Errorf("%d %s", w.Code, w.Body)
@@ -237,7 +237,7 @@ func TestWithoutQuorum(t *testing.T) {
 	}
 }
 
-// TestEveryCodeHasItsStatus guards against a code of the scheduler that would come out as 500.
+// TestEveryCodeHasItsStatus guards against a scheduler error code that would map to status 500.
 func TestEveryCodeHasItsStatus(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{scheduler.CodeNotFound, scheduler.CodeBadRequest, scheduler.CodeExpired, scheduler.CodeNotSupported, scheduler.CodeUpgradeNeeded,

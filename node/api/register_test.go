@@ -8,19 +8,19 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// minimum is the smallest definition.
-const minimum = `"parameters":[],"waitFor":[],"delay":0`
+// minimalDefinition holds the fields of the smallest valid definition.
+const minimalDefinition = `"parameters":[],"waitFor":[],"delay":0`
 
 func TestBadManifests(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	flow := func(definition string) string { return `{"m":{"f":` + definition + `}}` }
-	with := func(more string) string { return flow(`{` + minimum + `,` + more + `}`) }
+	with := func(more string) string { return flow(`{` + minimalDefinition + `,` + more + `}`) }
 	before := m.store.Index()
 	for name, manifests := range map[string]string{
 		"a list": `[]`, "a text": `"x"`, "module is no object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
-		"workflow name": `{"m":{"a b":{` + minimum + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
+		"workflow name": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
 		"no parameters": flow(`{"waitFor":[],"delay":0}`), "no waitFor": flow(`{"parameters":[],"delay":0}`), "no delay": flow(`{"parameters":[],"waitFor":[]}`),
 		"parameters": flow(`{"parameters":{},"waitFor":[],"delay":0}`), "parameter without name": flow(`{"parameters":[{}],"waitFor":[],"delay":0}`),
 		"many parameters": flow(`{"parameters":[` + strings.Repeat(`{"name":"x"},`, 20) + `{"name":"y"}],"waitFor":[],"delay":0}`),
@@ -44,7 +44,7 @@ func TestBadManifests(t *testing.T) {
 
 func TestRegisterAsAWorker(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	checkRefusal(t, ask(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","worker":"N1","manifests":{}}`), 400, "bad_request", details{"worker": "invalid"})
 	cron := func() (cron string) {
@@ -54,7 +54,7 @@ func TestRegisterAsAWorker(t *testing.T) {
 		return cron
 	}
 	for _, c := range []struct{ worker, minute, want string }{{"worker-a", "1", "1"}, {"worker-b", "2", "2"}, {"worker-c", "1", "2"}} {
-		changed(t, s, "register_manifests", `{"workspaceId":"`+w+`","worker":"`+c.worker+`","manifests":{"m":{"f":{"parameters":[],"waitFor":[],"delay":0,"schedule":{"cron":"`+c.minute+` * * * *"}}}}}`)
+		mustChange(t, s, "register_manifests", `{"workspaceId":"`+w+`","worker":"`+c.worker+`","manifests":{"m":{"f":{"parameters":[],"waitFor":[],"delay":0,"schedule":{"cron":"`+c.minute+` * * * *"}}}}}`)
 		if got := cron(); got != c.want+" * * * *" {
 			t.Errorf("%+v: the schedule is %q", c, got)
 		}
@@ -63,10 +63,10 @@ func TestRegisterAsAWorker(t *testing.T) {
 
 func TestRegister(t *testing.T) {
 	t.Parallel()
-	s, w := newMemory(t).server(nil)
+	s, w := newMemoryNode(t).server(nil)
 	register := func(manifests string) {
 		t.Helper()
-		changed(t, s, "register_manifests", `{"workspaceId":"`+w+`","manifests":`+manifests+`}`)
+		mustChange(t, s, "register_manifests", `{"workspaceId":"`+w+`","manifests":`+manifests+`}`)
 	}
 	names := func() (all []string) {
 		var doc map[string]map[string]any
@@ -89,7 +89,7 @@ func TestRegister(t *testing.T) {
 			t.Error(diff)
 		}
 	}
-	register(`{"m":{"f":{` + minimum + `},"g":{` + minimum + `}},"n":{"h":{` + minimum + `}}}`)
+	register(`{"m":{"f":{` + minimalDefinition + `},"g":{` + minimalDefinition + `}},"n":{"h":{` + minimalDefinition + `}}}`)
 	see("m/f", "m/g", "n/h")
 	full := `{"parameters":[{"name":"order","default":"1","annotation":"int"},{"name":"x"}],"waitFor":[0],"delay":5,"cache":{"params":[0, 1],"maxAge":60000},
 		"defer":{"params":true},"retries":{"limit":null,"backoffMin":1,"backoffMax":2},"recurrent":true,"timeout":7,"requires":{"gpu":true,"region":["eu","us"]},"memo":true,"instruction":"a <b>",
@@ -104,7 +104,7 @@ func TestRegister(t *testing.T) {
 	register(`{}`)
 	see("m/f")
 	for range 2 {
-		changed(t, s, "archive_module", `{"workspaceId":"`+w+`","moduleName":"m"}`)
+		mustChange(t, s, "archive_module", `{"workspaceId":"`+w+`","moduleName":"m"}`)
 		see()
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", ""), 404, "not_found", nil)

@@ -22,7 +22,7 @@ func TestRotationNeedsTheSuperToken(t *testing.T) {
 		{"none configured", "", []string{"Authorization", "Bearer "}, 403},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s, _ := newMemory(t).server(nil)
+			s, _ := newMemoryNode(t).server(nil)
 			s.SuperTokenHash = tt.hash
 			for _, path := range []string{"/api/rotate_epoch", "/api/rotate_logs"} {
 				for _, body := range []string{"", "{}"} {

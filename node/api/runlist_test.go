@@ -17,9 +17,10 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// severalRuns fills a node with a run of each state. The ids are given by what the runs are.
-func severalRuns(t testing.TB) (m *memory, s *Server, workspace string, names map[string]string) {
-	m = newMemory(t)
+// severalRuns returns a node with one run in each state. names maps the run IDs to descriptive
+// names.
+func severalRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, names map[string]string) {
+	m = newMemoryNode(t)
 	at := time.Now().UnixMilli() - 1000
 	m.now = func() int64 { at++; return at } // no two runs have the same time
 	s, workspace = m.server(nil)
@@ -91,7 +92,7 @@ func TestRunsSayWhatMatters(t *testing.T) {
 		t.Error(diff)
 	}
 	counts := map[string]int{}
-	for _, hour := range page.Hours { // the runs may be on both sides of a full hour
+	for _, hour := range page.Hours { // the runs may straddle an hour boundary
 		for status, n := range hour.Counts {
 			counts[status] += n
 		}
@@ -101,7 +102,7 @@ func TestRunsSayWhatMatters(t *testing.T) {
 	}
 }
 
-// A run that is run again after days did not take days.
+// A run that is rerun days later does not report a duration of days.
 func TestRerunAt(t *testing.T) {
 	t.Parallel()
 	m, s, w, names := severalRuns(t)
@@ -128,10 +129,10 @@ func TestRerunAt(t *testing.T) {
 	}
 }
 
-// A workflow that another one calls has a run of its own, which names the one that called it.
+// A workflow called by another has its own run, which names the calling run.
 func TestRunsNameTheirParent(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("shop", "ship"), workflowTarget("shop", "bill"))
 	caller := m.submit(w, "shop", "ship")
@@ -170,7 +171,7 @@ func TestWorkflowSummaries(t *testing.T) {
 	}
 }
 
-// fakeArchive has the runs that it was given. Nothing can be read of them.
+// fakeArchive lists the given runs, but cannot read their contents.
 type fakeArchive struct {
 	*archive.Reader
 	runs []archive.Run

@@ -15,7 +15,7 @@ import (
 
 func TestScheduleLife(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "day"}}},
 		"pay": {Parameters: []apitype.Parameter{{Name: "to"}, {Name: "amount", Schema: json.RawMessage(`{"title":"a decimal number","type":["number","string"]}`)}}}})
@@ -27,7 +27,7 @@ func TestScheduleLife(t *testing.T) {
 		}
 		return doc
 	}
-	changed(t, s, "create_schedule", this+`,"module":"shop","target":"report","arguments":[],"namedArguments":{"day":["json","1"]},"cron":"30 2 * * *","timezone":"Europe/Berlin"}`)
+	mustChange(t, s, "create_schedule", this+`,"module":"shop","target":"report","arguments":[],"namedArguments":{"day":["json","1"]},"cron":"30 2 * * *","timezone":"Europe/Berlin"}`)
 	got := schedules()["nightly"]
 	if got.Next == nil || len(got.Arguments) != 1 || *got.Cron != "30 2 * * *" || got.Overlap != "skip" || string(got.CatchUp) != "3600000" {
 		t.Errorf("made %+v", got)
@@ -44,8 +44,8 @@ func TestScheduleLife(t *testing.T) {
 	if len(next.Times) != 3 {
 		t.Errorf("due at %v", next.Times)
 	}
-	changed(t, s, "update_schedule", this+`,"every":900000,"overlap":"queue","catchUp":"all","arguments":[["json","2"]]}`)
-	changed(t, s, "pause_schedule", this+`}`)
+	mustChange(t, s, "update_schedule", this+`,"every":900000,"overlap":"queue","catchUp":"all","arguments":[["json","2"]]}`)
+	mustChange(t, s, "pause_schedule", this+`}`)
 	got = schedules()["nightly"]
 	if got.Cron != nil || *got.Every != 900_000 || got.Overlap != "queue" || string(got.CatchUp) != `"all"` || got.Timezone != "Europe/Berlin" || !got.Paused || got.Next != nil {
 		t.Errorf("changed to %+v", got)
@@ -57,26 +57,26 @@ func TestScheduleLife(t *testing.T) {
 	if step := m.store.View().Step(state.StepID{Run: run.RunID, Number: 1}); step == nil || string(step.Arguments[0].Data) != "2" {
 		t.Errorf("it was started as %+v", step)
 	}
-	changed(t, s, "delete_schedule", this+`}`)
+	mustChange(t, s, "delete_schedule", this+`}`)
 	backfill := func(values string) string {
 		return `{"workspaceId":"` + w + `","name":"days","module":"shop","target":"report","arguments":[],"each":{"argument":"day","atMost":2,"values":` + values + `}}`
 	}
 	for _, values := range []string{`[]`, `[{"a":1}]`, `3`} {
 		checkRefusal(t, ask(s, "POST", "/api/create_schedule", backfill(values)), 400, "bad_request", details{"each": "invalid"})
 	}
-	changed(t, s, "create_schedule", backfill(`["2026-01-01","2026-01-02",3]`))
+	mustChange(t, s, "create_schedule", backfill(`["2026-01-01","2026-01-02",3]`))
 	if row := m.store.View().Schedule(w, "days"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"2026-01-01" "2026-01-02" 3` || string(row.Plan.Arguments[0].Data) != `"2026-01-01"` {
 		t.Errorf("the backfill is %+v", row)
 	}
-	changed(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"pays","module":"shop","target":"pay","arguments":[["json","1.10"]],"each":{"argument":"amount","atMost":2,"values":[1.10,2]}}`)
+	mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"pays","module":"shop","target":"pay","arguments":[["json","1.10"]],"each":{"argument":"amount","atMost":2,"values":[1.10,2]}}`)
 	if row := m.store.View().Schedule(w, "pays"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"1.10" "2"` {
 		t.Errorf("the decimal numbers of a backfill are %+v", row)
 	}
-	changed(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"pays"}`)
+	mustChange(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"pays"}`)
 	if e := schedules()["days"].Each; e == nil || e.Total != 3 || e.Done != 0 || e.Argument != "day" {
 		t.Errorf("it is shown as %+v", e)
 	}
-	changed(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"days"}`)
+	mustChange(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"days"}`)
 	if diff := cmp.Diff(map[string]apitype.Schedule{}, schedules()); diff != "" {
 		t.Error(diff)
 	}
@@ -84,7 +84,7 @@ func TestScheduleLife(t *testing.T) {
 
 func TestScheduleRefusals(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {}, "sum": {Parameters: []apitype.Parameter{{Name: "a"}}}})
 	this := `{"workspaceId":"` + w + `","name":"nightly","module":"shop","target":"report","arguments":[]`
@@ -106,10 +106,10 @@ func TestScheduleRefusals(t *testing.T) {
 	}
 }
 
-// The latest runs are shown with how they have ended. Most are archived by then.
+// The latest runs are shown with their outcomes, although most are archived by then.
 func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("m", "t"))
 	run := m.submit(w, "m", "t").RunID
@@ -150,15 +150,14 @@ func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
 	}
 }
 
-// TestDueTimes are those of all schedules that start something, and a long list says that it goes
-// on.
+// Due times cover all schedules that start runs, and a long list indicates that there are more.
 func TestDueTimes(t *testing.T) {
 	t.Parallel()
-	m := clocked(t) // on December 31, "seldom" would be due too
+	m := newClockedNode(t) // on December 31, "seldom" would be due too
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {}})
 	for name, when := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
-		changed(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+when+`}`)
+		mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+when+`}`)
 	}
 	var doc aheadDoc
 	if err := json.Unmarshal(ask(s, "GET", "/api/due_times?hours=24&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {

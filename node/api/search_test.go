@@ -13,7 +13,7 @@ import (
 
 func TestSearch(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	flow := func(name string) scheduler.WorkflowDefinition {
 		return scheduler.WorkflowDefinition{Name: name, Definition: []byte(`{}`)}

@@ -9,17 +9,17 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSecretsAreNeverTold: what was set is listed with its place and time, and its value is in
-// neither the state nor an answer.
+// A secret is listed with its scope and time, but its value appears in neither the state nor a
+// response.
 func TestSecretsAreNeverTold(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	derived := made(t, s, `{"name":"derived","baseId":"`+w+`"}`)
+	derived := mustCreateWorkspace(t, s, `{"name":"derived","baseId":"`+w+`"}`)
 	const canary = "correct-horse"
-	changed(t, s, "set_secret", `{"workspaceId":"`+w+`","name":"DB_URL","value":"`+canary+`"}`)
-	changed(t, s, "set_secret", `{"workspaceId":"`+w+`","name":"KEY","value":"`+canary+`"}`)
-	changed(t, s, "set_secret", `{"workspaceId":"`+derived+`","name":"KEY","value":"`+canary+`2"}`)
+	mustChange(t, s, "set_secret", `{"workspaceId":"`+w+`","name":"DB_URL","value":"`+canary+`"}`)
+	mustChange(t, s, "set_secret", `{"workspaceId":"`+w+`","name":"KEY","value":"`+canary+`"}`)
+	mustChange(t, s, "set_secret", `{"workspaceId":"`+derived+`","name":"KEY","value":"`+canary+`2"}`)
 
 	answer := ask(s, "GET", "/topics/workspaces/"+derived+"/secrets", "")
 	var doc map[string]apitype.Secret
@@ -46,13 +46,13 @@ func TestSecretsAreNeverTold(t *testing.T) {
 	if value, err := m.secrets.Open(derived, "KEY", m.store.View().Secret(derived, "KEY").Sealed); value != canary+"2" {
 		t.Errorf("the state has %q, %v", value, err)
 	}
-	changed(t, s, "delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`)
+	mustChange(t, s, "delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`)
 	checkRefusal(t, ask(s, "POST", "/api/delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`), 404, "not_found", nil)
 }
 
 func TestSecretsThatCannotBe(t *testing.T) {
 	t.Parallel()
-	s, w := newMemory(t).server(nil)
+	s, w := newMemoryNode(t).server(nil)
 	for name, c := range map[string]struct{ name, value, field, says string }{
 		"too short":       {"A", `"1234567"`, "value", "at least 8 characters"},
 		"missing":         {"A", `null`, "value", "at least 8 characters"},

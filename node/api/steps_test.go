@@ -26,12 +26,11 @@ func TestStepsInShort(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", strings.Replace(path, run, "Rnone", 1), ""), 404, "not_found", nil)
 }
 
-// TestStepsInShortSendWhatChanged: a step that has only called others is not sent again, as a run
-// of n steps would have sent n² otherwise.
+// A step that has only called other steps is not resent. Otherwise a run of n steps would send n².
 func TestStepsInShortSendWhatChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
 		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps")
@@ -63,11 +62,11 @@ func TestStepsInShortSendWhatChanged(t *testing.T) {
 	})
 }
 
-// TestStepsInShortSayWhatTheyUse: the steps whose results a step was given, its files, and a
-// priority that is not the normal one.
+// A step's summary includes the steps whose results it received, its files, and any non-default
+// priority.
 func TestStepsInShortSayWhatTheyUse(t *testing.T) {
 	t.Parallel()
-	m, s, w := watched(t)
+	m, s, w := newWatchFixture(t)
 	low := 0
 	a := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow", Options: state.Options{Priority: &low}})
 	call := func(n int64, uses ...string) string {

@@ -15,11 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What people see of a stream: how it stands, and a part of its items. They do not count as
-// readers.
+// Users can view a stream's status and a range of its items without counting as readers.
 func TestShowStream(t *testing.T) {
 	t.Parallel()
-	m, s, w := watched(t)
+	m, s, w := newWatchFixture(t)
 	a := m.submit(w, "m", "flow")
 	id := m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
 	write := func(items int, ending *state.Ending) {
@@ -70,12 +69,11 @@ func TestShowStream(t *testing.T) {
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/streams/"+a.RunID+":1_7", ""), 404, "not_found", nil)
 }
 
-// The steps of a run say which streams they write and which checkpoints they keep, as soon as that
-// changes.
+// The steps of a run report their streams and checkpoints as soon as these change.
 func TestStepsShowStreams(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		path := "/topics/workspaces/" + w + "/runs/" + a.RunID + "/steps"
 		l, done := follow(t.Context(), s, path)

@@ -32,7 +32,7 @@ func submit(t *testing.T, s *Server, body map[string]any) submitted {
 
 func TestSubmitKeepsWhatItWasGiven(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	big := `"` + strings.Repeat("x", 5000) + `"`
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "shop.flows", "target": "checkout", "delay": 500, "timeout": 700,
@@ -55,7 +55,7 @@ func TestSubmitKeepsWhatItWasGiven(t *testing.T) {
 
 func TestSubmitWithRetries(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	for text, want := range map[string]*state.Retries{
 		`null`: nil, `{"limit":0,"backoffMin":5}`: nil, `{}`: {}, `{"limit":null,"backoffMin":1000,"backoffMax":60000}`: {BackoffMin: 1000, BackoffMax: 60000},
@@ -71,7 +71,7 @@ func TestSubmitWithRetries(t *testing.T) {
 
 func TestSubmitCached(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("m", "t"))
 	body := map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", "1"}},
@@ -95,7 +95,7 @@ func TestSubmitCached(t *testing.T) {
 
 func TestRunsThatWereCalled(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("m", "t"))
 	caller := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
@@ -115,7 +115,7 @@ func TestRunsThatWereCalled(t *testing.T) {
 
 func TestSubmitDeferred(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	body := map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", "1"}}, "delay": 60_000,
 		"defer": map[string]any{"params": true}}
@@ -146,7 +146,7 @@ func TestSubmitDeferred(t *testing.T) {
 
 func TestSubmitTwiceIsOneRun(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	body := map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "requestId": ulid.Make().String()}
 	if a, b := submit(t, s, body), submit(t, s, body); a != b {
@@ -164,12 +164,12 @@ func TestSubmitTwiceIsOneRun(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	body := `{"workspaceId":"` + w + `","executionId":"` + got.ExecutionID + `"}`
 	checkRefusal(t, ask(s, "POST", "/api/cancel_execution", body, "X-Project", "acme"), 404, "not_found", nil)
-	for range 2 { // once more for a finished one
+	for range 2 { // the second time, it has already finished
 		if w := ask(s, "POST", "/api/cancel_execution", body); w.Code != 200 || strings.TrimSpace(w.Body.String()) != "{}" {
 			t.Fatal(w.Code, w.Body)
 		}
@@ -182,7 +182,7 @@ func TestCancel(t *testing.T) {
 
 func TestCreateWorkspaceInAProject(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	w := ask(s, "POST", "/api/create_workspace", `{"name":"staging/eu"}`, "Host", "acme.localhost:7777")
 	var made struct{ ID string }
 	if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || !strings.HasPrefix(made.ID, "W") {
@@ -199,7 +199,7 @@ func TestCreateWorkspaceInAProject(t *testing.T) {
 
 func TestRerun(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	m.must(&scheduler.Cancel{Workspace: w, Execution: got.ExecutionID})
@@ -225,7 +225,7 @@ func TestRerun(t *testing.T) {
 	}
 }
 
-// FuzzSubmission: no body panics, and what is accepted fits the state's keys.
+// No body causes a panic, and accepted values fit the state's keys.
 func FuzzSubmission(f *testing.F) {
 	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json","1"]],"delay":5,"retries":null}`)
 	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json"]],"waitFor":[1],"requires":{"a":[true]}}`)

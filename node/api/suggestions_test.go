@@ -10,7 +10,7 @@ import (
 
 func TestWhatWasMeant(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("shop.flows", "ship"), taskTarget("shop.steps", "clean"))
 	m.register(w, "late", map[string]apitype.Definition{"ship": {}})

@@ -8,11 +8,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSuspension shows which attempt follows, in the queue what it waits for, and waits for its
-// outcome.
+// TestSuspension checks which attempt follows a suspension and what the queue shows it waiting for,
+// and then waits for its outcome.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"))
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})

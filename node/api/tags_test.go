@@ -13,7 +13,7 @@ import (
 // TestTags submits tags in every form that clients use and reads them back.
 func TestTags(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.must(&scheduler.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "n1", NodeName: "alpha", Boot: "1",
 		Slots: 4, Targets: []state.DeclaredTarget{workflowTarget("m", "t")}, Provides: state.Tags{"region": {"eu"}}, Accepts: state.Tags{"disk": {"ssd"}}})
@@ -54,10 +54,10 @@ func TestTags(t *testing.T) {
 	}
 }
 
-// Steps with same_node=True name the node of their caller, and not its id.
+// Steps with same_node=True show their caller's node by name, not by ID.
 func TestTheNodeOfTheCallerHasItsName(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	m.must(&scheduler.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "01ABC", NodeName: "alpha one", Boot: "1", Slots: 4})
 	view := m.store.View()
 	for _, c := range []struct{ required, want state.Tags }{

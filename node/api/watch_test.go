@@ -17,8 +17,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// live is a client of a stream: what it was sent, and whether it still reads.
-type live struct {
+// streamClient is the client of an event stream. It records what is sent to it, and can stop
+// reading.
+type streamClient struct {
 	header   http.Header
 	sent     chan string
 	code     int
@@ -26,17 +27,17 @@ type live struct {
 	deadline time.Time
 }
 
-func newLive() *live {
-	return &live{header: http.Header{}, sent: make(chan string, 1000), stuck: make(chan struct{})}
+func newStreamClient() *streamClient {
+	return &streamClient{header: http.Header{}, sent: make(chan string, 1000), stuck: make(chan struct{})}
 }
 
-func (l *live) Header() http.Header  { return l.header }
-func (l *live) WriteHeader(code int) { l.code = code }
-func (l *live) Flush()               {}
+func (l *streamClient) Header() http.Header  { return l.header }
+func (l *streamClient) WriteHeader(code int) { l.code = code }
+func (l *streamClient) Flush()               {}
 
-func (l *live) SetWriteDeadline(t time.Time) error { l.deadline = t; return nil }
+func (l *streamClient) SetWriteDeadline(t time.Time) error { l.deadline = t; return nil }
 
-func (l *live) Write(p []byte) (int, error) {
+func (l *streamClient) Write(p []byte) (int, error) {
 	select {
 	case <-l.stuck:
 		time.Sleep(time.Until(l.deadline)) // virtual time: a socket whose buffer is full
@@ -47,9 +48,10 @@ func (l *live) Write(p []byte) (int, error) {
 	}
 }
 
-// follow opens a stream in a bubble; the returned channel is closed when the handler has ended.
-func follow(ctx context.Context, s *Server, path string) (*live, chan struct{}) {
-	l, done := newLive(), make(chan struct{})
+// follow opens a stream in a synctest bubble. The returned channel is closed when the handler
+// returns.
+func follow(ctx context.Context, s *Server, path string) (*streamClient, chan struct{}) {
+	l, done := newStreamClient(), make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, "GET", "http://localhost"+path, nil)
 	r.Header.Set("Accept", "text/event-stream")
 	go func() {
@@ -59,8 +61,8 @@ func follow(ctx context.Context, s *Server, path string) (*live, chan struct{}) 
 	return l, done
 }
 
-// next returns the next event of a run's stream, or what else was sent.
-func (l *live) next(t *testing.T) (event runEventIn, raw string) {
+// next returns the next event of a run's stream, or the raw data if it is not an event.
+func (l *streamClient) next(t *testing.T) (event runEventIn, raw string) {
 	t.Helper()
 	raw = <-l.sent
 	if data, ok := strings.CutPrefix(raw, "data: "); ok {
@@ -92,7 +94,7 @@ type stepIn struct {
 	}
 }
 
-// shape says of each step how its first execution stands: node, result, children, dependencies.
+// shape summarizes the first execution of each step: node, result, children, dependencies.
 func shape(steps map[string]stepIn) map[string]string {
 	out := map[string]string{}
 	for id, s := range steps {
@@ -110,8 +112,8 @@ func shape(steps map[string]stepIn) map[string]string {
 	return out
 }
 
-func watched(t *testing.T) (m *memory, s *Server, w string) {
-	m = newMemory(t)
+func newWatchFixture(t *testing.T) (m *memoryNode, s *Server, w string) {
+	m = newMemoryNode(t)
 	s, w = m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"), taskTarget("m", "task"))
 	return m, s, w
@@ -120,7 +122,7 @@ func watched(t *testing.T) (m *memory, s *Server, w string) {
 func TestStreamOfARunSendsWhatChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
 		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
@@ -148,7 +150,7 @@ func TestStreamOfARunSendsWhatChanged(t *testing.T) {
 		expect(map[string]string{"2": "alpha timeout"})
 		m.must(&scheduler.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{two}})
 		expect(map[string]string{"1": "alpha child child dep"})
-		m.submit(w, "m", "flow") // another run is no event
+		m.submit(w, "m", "flow") // another run causes no event
 		time.Sleep(20 * time.Second)
 		if _, raw := l.next(t); raw != ": alive\n\n" {
 			t.Errorf("instead of a sign of life: %q", raw)
@@ -163,11 +165,11 @@ func TestStreamOfARunSendsWhatChanged(t *testing.T) {
 	})
 }
 
-// TestStreamGathersChanges: many changes in a short time are few events.
+// Many changes in a short time are coalesced into few events.
 func TestStreamGathersChanges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
 		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
@@ -197,7 +199,7 @@ func TestStreamGathersChanges(t *testing.T) {
 func TestSlowClientIsCut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		l, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		l.next(t)
@@ -214,7 +216,7 @@ func TestSlowClientIsCut(t *testing.T) {
 func TestStopEndsStreamsAndPolls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		run, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		run.next(t)
@@ -240,7 +242,7 @@ func TestStopEndsStreamsAndPolls(t *testing.T) {
 func TestAwaitRun(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		path := "/api/await_run?workspaceId=" + w + "&runId=" + a.RunID
 		await := func(query string) (doc struct {
@@ -272,14 +274,14 @@ func TestAwaitRun(t *testing.T) {
 	})
 }
 
-// TestAwaitSurvivesARestore: a snapshot replaces the database, and the watches of the old one hear
-// nothing.
+// A wait survives when a snapshot replaces the database, although watches on the old one never
+// fire.
 func TestAwaitSurvivesARestore(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
-		later := newMemory(t)
+		later := newMemoryNode(t)
 		restore(t, later.store, m.store)
 		later.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
 		time.AfterFunc(time.Second, func() { restore(t, m.store, later.store) })
@@ -304,9 +306,9 @@ func restore(t *testing.T, into, from *state.Store) {
 func TestStreamOfLogs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, _ := watched(t)
+		m, s, _ := newWatchFixture(t)
 		for _, text := range []string{"a", "b", "c"} {
-			m.logs.say(text)
+			m.logs.addLine(text)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		l, done := follow(ctx, s, "/logs?run=R&after=1")
@@ -327,7 +329,7 @@ func TestStreamOfLogs(t *testing.T) {
 		if got := next() + "," + next(); got != "ab,c" {
 			t.Errorf("what exists: %s", got)
 		}
-		m.logs.say("d")
+		m.logs.addLine("d")
 		if got := next(); got != "d" {
 			t.Errorf("what arrives: %s", got)
 		}
@@ -337,7 +339,7 @@ func TestStreamOfLogs(t *testing.T) {
 		}
 		cancel()
 		<-done
-		m.logs.say("e")
+		m.logs.addLine("e")
 		ctx, cancel = context.WithCancel(t.Context())
 		l, done = follow(ctx, s, "/logs?run=R&cursor="+cursor)
 		if got := next(); got != "e" {
@@ -348,11 +350,11 @@ func TestStreamOfLogs(t *testing.T) {
 	})
 }
 
-// TestStreamsAreLimited: of one client, and given back.
+// Streams are limited per client, and are released again.
 func TestStreamsAreLimited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		path := "/topics/workspaces/" + w + "/runs/" + m.submit(w, "m", "flow").RunID
 		ctx, cancel := context.WithCancel(t.Context())
 		var ends []chan struct{}
@@ -384,12 +386,11 @@ func TestStreamsAreLimited(t *testing.T) {
 	})
 }
 
-// TestWideRunsComeInParts: no event has more steps than are made at once, and together they have
-// all.
+// No event has more steps than one batch, and together the events contain all steps.
 func TestWideRunsComeInParts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, s, w := watched(t)
+		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		for n := range int64(eventSteps) {
 			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})

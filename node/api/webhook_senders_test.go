@@ -18,7 +18,7 @@ import (
 const formType = "application/x-www-form-urlencoded"
 
 // fromSlack sends a request that is signed as Slack signs it.
-func (h *hooked) fromSlack(contentType, body string) *httptest.ResponseRecorder {
+func (h *webhookFixture) fromSlack(contentType, body string) *httptest.ResponseRecorder {
 	timestamp := fmt.Sprint(time.Now().Unix())
 	mac := hmac.New(sha256.New, []byte(h.Secret))
 	fmt.Fprintf(mac, "v0:%s:%s", timestamp, body)
@@ -28,25 +28,25 @@ func (h *hooked) fromSlack(contentType, body string) *httptest.ResponseRecorder 
 func TestSlackWebhook(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHooked(t, `,"body":"item"`)
+		h := newWebhookFixture(t, `,"body":"item"`)
 		const challenge, event = `{"type":"url_verification","challenge":"c4"}`, `{"type":"event_callback","event_id":"Ev1"}`
-		h.says(h.fromSlack("application/json", challenge), 401, "--sender slack")
-		h.says(h.manage("update", `,"sender":"Slack"`), 204, "")
-		h.says(h.fromSlack("application/json", challenge), 200, `"challenge":"c4"`)
-		h.says(ask(h.s, "POST", h.Path, challenge), 401, "X-Slack-Signature")
-		h.says(ask(h.s, "POST", h.Path, "ssl_check=1&token=x", "Content-Type", formType), 200, "")
+		h.checkResponse(h.fromSlack("application/json", challenge), 401, "--sender slack")
+		h.checkResponse(h.manage("update", `,"sender":"Slack"`), 204, "")
+		h.checkResponse(h.fromSlack("application/json", challenge), 200, `"challenge":"c4"`)
+		h.checkResponse(ask(h.s, "POST", h.Path, challenge), 401, "X-Slack-Signature")
+		h.checkResponse(ask(h.s, "POST", h.Path, "ssl_check=1&token=x", "Content-Type", formType), 200, "")
 		if len(h.runs()) != 0 {
 			t.Fatal("a check has started a run")
 		}
-		h.says(h.fromSlack("application/json", event), 200, `"repeated":false`)
+		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":false`)
 		time.Sleep(time.Minute) // a retry has a new timestamp and signature
-		h.says(h.fromSlack("application/json", event), 200, `"repeated":true`)
+		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":true`)
 		for range 2 {
 			if rep := h.fromSlack(formType, "command=/order&text=tea"); rep.Code != 200 || rep.Body.Len() > 0 || len(h.runs()) != 2 {
 				t.Errorf("a slash command: %d %s, %d runs", rep.Code, rep.Body, len(h.runs()))
 			}
 		}
-		h.says(h.fromSlack(formType, "payload=%5B1%5D"), 200, "")
+		h.checkResponse(h.fromSlack(formType, "payload=%5B1%5D"), 200, "")
 		if got := h.store.View().Step(state.StepID{Run: *h.listed().RunID, Number: 1}).Arguments[0].Data; string(got) != "[1]" {
 			t.Errorf("an interaction has the argument %s", got)
 		}
@@ -66,12 +66,12 @@ func TestResultsAsSlackMessages(t *testing.T) {
 func TestOnlySenderOptionsRaiseTheSchema(t *testing.T) {
 	t.Parallel()
 	for _, option := range []string{`"sender":"jira"`, `"signature":"X-Sig"`, `"deliveryId":"body:item"`} {
-		h := newHooked(t, `,"perMinute":1,"sender":"","signature":"","deliveryId":""`)
-		h.says(h.call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
-		h.says(h.call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
-		h.says(h.call(`{"item":1}`), 429, "")
+		h := newWebhookFixture(t, `,"perMinute":1,"sender":"","signature":"","deliveryId":""`)
+		h.checkResponse(h.call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
+		h.checkResponse(h.call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
+		h.checkResponse(h.call(`{"item":1}`), 429, "")
 		before := h.store.View().Schema()
-		if h.says(h.manage("update", ","+option), 204, ""); before != 2 || h.store.View().Schema() != 3 {
+		if h.checkResponse(h.manage("update", ","+option), 204, ""); before != 2 || h.store.View().Schema() != 3 {
 			t.Errorf("%s: schema %d, then %d", option, before, h.store.View().Schema())
 		}
 	}
@@ -79,17 +79,17 @@ func TestOnlySenderOptionsRaiseTheSchema(t *testing.T) {
 
 func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 	t.Parallel()
-	h := newHooked(t, `,"deliveryId":"body:item"`)
+	h := newWebhookFixture(t, `,"deliveryId":"body:item"`)
 	h.openSession("S", "n", "n", workflowTarget("shop", "order"))
-	h.says(h.call(`{"count":1}`), 400, "no delivery id in body:item")
-	h.says(h.call(`{"item":"a"}`), 202, `"repeated":false}`)
+	h.checkResponse(h.call(`{"count":1}`), 400, "no delivery id in body:item")
+	h.checkResponse(h.call(`{"item":"a"}`), 202, `"repeated":false}`)
 	first := h.runs()[0].ID
 	h.finish("S", first+":1:1", state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
-	h.says(h.call(`{"item":"b"}`), 202, `"repeated":false}`)
+	h.checkResponse(h.call(`{"item":"b"}`), 202, `"repeated":false}`)
 	rep := h.call(`{"item":"a"}`)
-	h.says(rep, 202, `"repeated":true,"status":"failed"`)
-	h.says(rep, 202, "coflux runs rerun "+first)
-	h.says(h.call(`{"item":"c"}`), 202, `"repeated":false}`)
+	h.checkResponse(rep, 202, `"repeated":true,"status":"failed"`)
+	h.checkResponse(rep, 202, "coflux runs rerun "+first)
+	h.checkResponse(h.call(`{"item":"c"}`), 202, `"repeated":false}`)
 	if got := h.listed(); *got.RepeatedRunID != first || *got.RepeatedStatus != "failed" || *got.RunID == first || *got.DeliveryID != "body:item" {
 		t.Errorf("%+v", got)
 	}
@@ -97,14 +97,14 @@ func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 
 func TestGetChecksAWebhook(t *testing.T) {
 	t.Parallel()
-	h := newHooked(t, `,"body":"item"`)
-	h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
-	h = newHooked(t, `,"body":"item","sender":"jira"`)
-	h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 200, "no run was started")
-	h.says(ask(h.s, "HEAD", h.Path, ""), 200, "")
-	h.says(ask(h.s, "GET", h.Path+"x", ""), 405, "POST")
-	h.says(ask(h.s, "GET", h.Path+"?payload=1&secret="+h.Secret, ""), 405, "POST")
-	h.says(ask(h.s, "GET", h.Path, "", "Authorization", "Bearer "+h.Secret), 405, "POST")
+	h := newWebhookFixture(t, `,"body":"item"`)
+	h.checkResponse(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
+	h = newWebhookFixture(t, `,"body":"item","sender":"jira"`)
+	h.checkResponse(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 200, "no run was started")
+	h.checkResponse(ask(h.s, "HEAD", h.Path, ""), 200, "")
+	h.checkResponse(ask(h.s, "GET", h.Path+"x", ""), 405, "POST")
+	h.checkResponse(ask(h.s, "GET", h.Path+"?payload=1&secret="+h.Secret, ""), 405, "POST")
+	h.checkResponse(ask(h.s, "GET", h.Path, "", "Authorization", "Bearer "+h.Secret), 405, "POST")
 	if len(h.runs()) > 0 {
 		t.Error("a check has started a run")
 	}
@@ -113,7 +113,7 @@ func TestGetChecksAWebhook(t *testing.T) {
 func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHooked(t, `,"perMinute":1`)
+		h := newWebhookFixture(t, `,"perMinute":1`)
 		h.must(&scheduler.PutAlert{Workspace: h.workspace, Name: "ops", On: []string{scheduler.AlertMissed}, To: []byte("x")})
 		alerts := func(want string) {
 			t.Helper()
@@ -137,18 +137,18 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 			}
 		}
 		burst := func() {
-			h.says(h.call(`{"item":1}`), 202, "")
+			h.checkResponse(h.call(`{"item":1}`), 202, "")
 			for range 3 {
-				h.says(ask(h.s, "POST", h.Path, `{"item":1}`), 401, "")
-				h.says(h.call(`{"item":1}`), 429, "")
+				h.checkResponse(ask(h.s, "POST", h.Path, `{"item":1}`), 401, "")
+				h.checkResponse(h.call(`{"item":1}`), 429, "")
 			}
 		}
-		h.says(ask(h.s, "POST", h.Path, `{"item":1}`), 401, "")
+		h.checkResponse(ask(h.s, "POST", h.Path, `{"item":1}`), 401, "")
 		h.manage("pause", "")
-		h.says(h.call(`{"item":1}`), 409, "")
+		h.checkResponse(h.call(`{"item":1}`), 409, "")
 		h.manage("resume", "")
 		alerts("")
-		h.says(h.call(`{}`), 400, "")
+		h.checkResponse(h.call(`{}`), 400, "")
 		alerts("missing the argument item")
 		burst()
 		alerts("shop/order: webhook orders refused deliveries above its rate limit")

@@ -18,16 +18,16 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// hooked is a node with the webhook "orders" of order(item: str, count: int = 1).
-type hooked struct {
-	*memory
+// webhookFixture is a node with the webhook "orders" for order(item: str, count: int = 1).
+type webhookFixture struct {
+	*memoryNode
 	apitype.WebhookSecret
 	s         *Server
 	workspace string
 }
 
-func newHooked(t *testing.T, terms string) *hooked {
-	h := &hooked{memory: newMemory(t)}
+func newWebhookFixture(t *testing.T, terms string) *webhookFixture {
+	h := &webhookFixture{memoryNode: newMemoryNode(t)}
 	h.s, h.workspace = h.server(nil)
 	h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{
 		{Name: "item"}, {Name: "count", Default: new("1"), Schema: json.RawMessage(`{"type":"integer"}`)}}}})
@@ -35,19 +35,19 @@ func newHooked(t *testing.T, terms string) *hooked {
 	return h
 }
 
-func (h *hooked) manage(how, fields string) *httptest.ResponseRecorder {
+func (h *webhookFixture) manage(how, fields string) *httptest.ResponseRecorder {
 	return ask(h.s, "POST", "/api/"+how+"_webhook", `{"workspaceId":"`+h.workspace+`","name":"orders"`+fields+`}`)
 }
 
-func (h *hooked) call(body string, header ...string) *httptest.ResponseRecorder {
+func (h *webhookFixture) call(body string, header ...string) *httptest.ResponseRecorder {
 	return ask(h.s, "POST", h.Path+"?secret="+h.Secret, body, header...)
 }
 
-func (h *hooked) runs() []*state.Run {
+func (h *webhookFixture) runs() []*state.Run {
 	return slices.Collect(h.store.View().RunsByWorkspace(h.workspace, 0, ""))
 }
 
-func (h *hooked) listed() apitype.Webhook {
+func (h *webhookFixture) listed() apitype.Webhook {
 	var all []apitype.Webhook
 	if err := json.Unmarshal(ask(h.s, "GET", "/topics/workspaces/"+h.workspace+"/webhooks", "").Body.Bytes(), &all); err != nil || len(all) != 1 {
 		h.t.Fatal(all, err)
@@ -55,7 +55,7 @@ func (h *hooked) listed() apitype.Webhook {
 	return all[0]
 }
 
-func (h *hooked) says(rep *httptest.ResponseRecorder, status int, text string) {
+func (h *webhookFixture) checkResponse(rep *httptest.ResponseRecorder, status int, text string) {
 	h.t.Helper()
 	if rep.Code != status || !strings.Contains(rep.Body.String(), text) {
 		h.t.Errorf("%d %s, want %d with %s", rep.Code, rep.Body, status, text)
@@ -69,7 +69,7 @@ func TestWebhookArguments(t *testing.T) {
 		terms, body string
 		header      []string
 		status      int
-		want        string // the arguments, or a part of the refusal
+		want        string // the arguments, or a substring of the refusal
 	}{
 		"JSON":             {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
 		"form":             {"", `item=tea&count=3`, form, 202, `"tea" 3`},
@@ -88,10 +88,10 @@ func TestWebhookArguments(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newHooked(t, c.terms)
+			h := newWebhookFixture(t, c.terms)
 			rep := h.call(c.body, c.header...)
 			if c.status != 202 {
-				if h.says(rep, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
+				if h.checkResponse(rep, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
 					t.Errorf("%d runs, and %+v", len(h.runs()), h.listed())
 				}
 				return
@@ -100,7 +100,7 @@ func TestWebhookArguments(t *testing.T) {
 				t.Fatal(rep.Code, rep.Body)
 			}
 			run := h.runs()[0]
-			h.says(rep, 202, run.ID)
+			h.checkResponse(rep, 202, run.ID)
 			var got [][]byte
 			for _, a := range h.store.View().Step(state.StepID{Run: run.ID, Number: 1}).Arguments {
 				got = append(got, a.Data)
@@ -112,17 +112,17 @@ func TestWebhookArguments(t *testing.T) {
 	}
 }
 
-// Those who know an id may be strangers to the workspace of the file.
+// A sender who knows a file's ID may have no access to the file's workspace.
 func TestWebhooksTakeNoFilesOfTheMesh(t *testing.T) {
 	t.Parallel()
-	h := newHooked(t, "")
+	h := newWebhookFixture(t, "")
 	h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"object","title":"` + apitype.FileTitle + `"}`)}}}})
-	h.says(h.call(`{"item":{"asset":"A1"}}`), 403, "cannot name files")
+	h.checkResponse(h.call(`{"item":{"asset":"A1"}}`), 403, "cannot name files")
 }
 
 func TestWebhookTerms(t *testing.T) {
 	t.Parallel()
-	h := newHooked(t, `,"perMinute":5,"headers":{"count":"X-Count"}`)
+	h := newWebhookFixture(t, `,"perMinute":5,"headers":{"count":"X-Count"}`)
 	for fields, want := range map[string]string{
 		`"body":"nothing"`: "has no parameter", `"body":"count","headers":{}`: "item of order needs a default", `"body":"count"`: "both",
 		`"headers":{"item":"x-gitlab-token"}`: "cannot be an argument", `"headers":{"item":"a b"}`: "not the name of a header",
@@ -130,17 +130,17 @@ func TestWebhookTerms(t *testing.T) {
 		`"signature":"x-count"`: "cannot be an argument", `"sender":"stripe","headers":{"count":"stripe-signature"}`: "cannot be an argument",
 		`"wait":300001`: "five minutes", `"perMinute":0`: "1 to 6000", `"maxSize":30000000`: "25 MiB",
 	} {
-		h.says(h.manage("update", ","+fields), 400, want)
+		h.checkResponse(h.manage("update", ","+fields), 400, want)
 	}
-	h.says(h.manage("update", `,"module":"shop","target":"ordre"`), 404, "shop/order?")
-	h.says(h.manage("add", `,"module":"shop","target":"order"`), 400, "already")
-	h.says(h.manage("renew", `,"secret":"short"`), 400, "at least 16")
-	h.says(h.manage("update", `,"wait":1000`), 204, "")
+	h.checkResponse(h.manage("update", `,"module":"shop","target":"ordre"`), 404, "shop/order?")
+	h.checkResponse(h.manage("add", `,"module":"shop","target":"order"`), 400, "already")
+	h.checkResponse(h.manage("renew", `,"secret":"short"`), 400, "at least 16")
+	h.checkResponse(h.manage("update", `,"wait":1000`), 204, "")
 	if got := h.listed(); got.Wait != 1000 || got.PerMinute != 5 || got.Headers["count"] != "X-Count" || got.Path != h.Path || got.Trouble != nil {
 		t.Errorf("%+v", got)
 	}
 	h.must(&scheduler.ArchiveModule{Workspace: h.workspace, Module: "shop"})
-	if h.says(h.call(`{"item":1}`), 404, "shop/order"); h.listed().Trouble == nil {
+	if h.checkResponse(h.call(`{"item":1}`), 404, "shop/order"); h.listed().Trouble == nil {
 		t.Error("the list does not say that the workflow is gone")
 	}
 }
@@ -148,38 +148,38 @@ func TestWebhookTerms(t *testing.T) {
 func TestWebhookRepeatsAndLimits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHooked(t, `,"perMinute":2`)
+		h := newWebhookFixture(t, `,"perMinute":2`)
 		const order = `{"item":1}`
-		h.says(h.call(`{"zen":"?"}`, "X-GitHub-Event", "ping", "X-GitHub-Delivery", "p"), 200, `"runId":null`)
-		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
+		h.checkResponse(h.call(`{"zen":"?"}`, "X-GitHub-Event", "ping", "X-GitHub-Delivery", "p"), 200, `"runId":null`)
+		h.checkResponse(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
 		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true}`
 		time.Sleep(20 * time.Second)
-		h.says(h.call(order), 202, "")
+		h.checkResponse(h.call(order), 202, "")
 		rep := h.call(order, "Idempotency-Key", "b")
-		if h.says(rep, 429, "2 a minute"); rep.Header().Get("Retry-After") != "40" {
+		if h.checkResponse(rep, 429, "2 a minute"); rep.Header().Get("Retry-After") != "40" {
 			t.Error(rep.Header())
 		}
-		h.says(h.call("{}", "X-GitHub-Delivery", "a"), 202, repeated)
+		h.checkResponse(h.call("{}", "X-GitHub-Delivery", "a"), 202, repeated)
 		time.Sleep(40 * time.Second)
-		h.says(h.manage("pause", ""), 204, "")
-		h.says(h.call(order, "Idempotency-Key", "b"), 409, "paused")
-		h.says(h.manage("resume", ""), 204, "")
-		h.says(h.call(order, "Idempotency-Key", "b"), 202, `"repeated":false`) // a refused one was not remembered
+		h.checkResponse(h.manage("pause", ""), 204, "")
+		h.checkResponse(h.call(order, "Idempotency-Key", "b"), 409, "paused")
+		h.checkResponse(h.manage("resume", ""), 204, "")
+		h.checkResponse(h.call(order, "Idempotency-Key", "b"), 202, `"repeated":false`) // the refused request was not recorded
 		time.Sleep(71 * time.Hour)
-		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, repeated)
+		h.checkResponse(h.call(order, "X-GitHub-Delivery", "a"), 202, repeated)
 		if got := h.listed(); len(h.runs()) != 3 || *got.Outcome != "repeated" || *got.Refusal != "the webhook is paused" || *got.Status != "queued" {
 			t.Errorf("%d runs, and %+v", len(h.runs()), got)
 		}
 		time.Sleep(time.Hour)
-		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
+		h.checkResponse(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
 	})
 }
 
-// Other nodes accept requests at the same time, so the leader checks again what a node has checked.
+// Other nodes accept requests concurrently, so the leader repeats the node's checks.
 func TestTheLeaderChecksCallsOfWebhooks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHooked(t, `,"perMinute":2`)
+		h := newWebhookFixture(t, `,"perMinute":2`)
 		row := h.store.View().Webhook(h.workspace, "orders")
 		decide := func(id, delivery, want string) {
 			t.Helper()
@@ -213,7 +213,7 @@ func TestTheLeaderChecksCallsOfWebhooks(t *testing.T) {
 func TestWebhookSecrets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHooked(t, "")
+		h := newWebhookFixture(t, "")
 		once := `,"requestId":"` + ulid.Make().String() + `"`
 		renewed := decodeReply[apitype.WebhookSecret](t, h.manage("renew", once))
 		if again := decodeReply[apitype.WebhookSecret](t, h.manage("renew", once)); again != renewed || renewed.Secret == h.Secret || renewed.Path != h.Path {
@@ -221,28 +221,28 @@ func TestWebhookSecrets(t *testing.T) {
 		}
 		before := h.store.Index()
 		for range 20 {
-			h.says(h.call(`{"item":1}`), 401, "is wrong")
+			h.checkResponse(h.call(`{"item":1}`), 401, "is wrong")
 		}
 		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "the secret in the address is wrong" {
 			t.Errorf("%d entries, and %+v", got, h.listed())
 		}
 		h.Secret = renewed.Secret
-		if h.says(h.call(`{}`), 400, "missing"); !strings.Contains(*h.listed().Refusal, "missing") {
+		if h.checkResponse(h.call(`{}`), 400, "missing"); !strings.Contains(*h.listed().Refusal, "missing") {
 			t.Errorf("strangers hide why the sender is refused: %s", *h.listed().Refusal)
 		}
-		_, late := twoNodes(h.memory, h.s)
-		h.says(ask(late, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
+		_, late := twoNodes(h.memoryNode, h.s)
+		h.checkResponse(ask(late, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
 
 		other, err := vault.New(bytes.Repeat([]byte{1}, 32))
 		if err != nil {
 			t.Fatal(err)
 		}
 		h.s.Secrets = other
-		if h.says(h.call(`{"item":1}`), 503, "needs a new secret"); h.listed().Trouble == nil {
+		if h.checkResponse(h.call(`{"item":1}`), 503, "needs a new secret"); h.listed().Trouble == nil {
 			t.Error("the list does not say that the secret is locked")
 		}
-		h.says(h.manage("remove", ""), 204, "")
-		h.says(h.call(`{"item":1}`), 404, "no webhook")
+		h.checkResponse(h.manage("remove", ""), 204, "")
+		h.checkResponse(h.call(`{"item":1}`), 404, "no webhook")
 	})
 }
 
@@ -258,29 +258,29 @@ func TestWebhookAnswersWithTheResult(t *testing.T) {
 		`"repeated":false}`:                       {202, nil},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHooked(t, `,"wait":60000`)
+			h := newWebhookFixture(t, `,"wait":60000`)
 			h.openSession("S", "n", "n", workflowTarget("shop", "order"))
 			answered := make(chan *httptest.ResponseRecorder)
 			go func() { answered <- h.call(`{"item":1}`) }()
 			if synctest.Wait(); c.result != nil {
 				h.finish("S", h.runs()[0].ID+":1:1", *c.result)
 			}
-			h.says(<-answered, c.status, want)
+			h.checkResponse(<-answered, c.status, want)
 		})
 	}
 }
 
 func TestBodiesOfUnprovenSendersShareABudget(t *testing.T) {
 	t.Parallel()
-	h := newHooked(t, "")
+	h := newWebhookFixture(t, "")
 	const body, others = `{"item":"tea"}`, maxUnverifiedBytes - 20
 	signed := func(body string) *httptest.ResponseRecorder {
 		return ask(h.s, "POST", h.Path, body, "X-Hub-Signature-256", "sha256=00")
 	}
 	h.s.unverifiedBytes.Store(others)
-	h.says(signed(body), 401, "another secret")
-	h.says(signed(body+body), 503, "overloaded")
-	h.says(h.call(body+strings.Repeat(" ", 100)), 202, "") // who shows the secret does not count
+	h.checkResponse(signed(body), 401, "another secret")
+	h.checkResponse(signed(body+body), 503, "overloaded")
+	h.checkResponse(h.call(body+strings.Repeat(" ", 100)), 202, "") // a sender that presents the secret is exempt
 	if left := h.s.unverifiedBytes.Load() - others; left != 0 {
 		t.Errorf("%d bytes were not given back", left)
 	}

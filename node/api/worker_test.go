@@ -9,11 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestWorkerConnects over a real socket, in the project that it names; a web page of another origin
-// does not.
+// A worker connects over a real socket, to the project that it names. A web page from another
+// origin cannot.
 func TestWorkerConnects(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemory(t).server(nil)
+	s, _ := newMemoryNode(t).server(nil)
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	tests := []struct {
@@ -37,21 +37,21 @@ func TestWorkerConnects(t *testing.T) {
 		if _, project, err := conn.Read(t.Context()); err != nil || string(project) != "acme" {
 			t.Errorf("%s: project %q, %v", tt.name, project, err)
 		}
-		s.Stop() // ends it, without a word of the worker
+		s.Stop() // closes it without any message from the worker
 		if _, _, err := conn.Read(t.Context()); err == nil {
 			t.Errorf("%s: the connection goes on", tt.name)
 		}
 		_ = conn.CloseNow()
-		s, _ = newMemory(t).server(nil)
+		s, _ = newMemoryNode(t).server(nil)
 		srv.Config.Handler = s.Handler()
 	}
 	checkRefusal(t, ask(s, "GET", "/api/worker", ""), 400, "bad_request", nil)
 }
 
-// TestWorkerDied: a guard's statement ends a worker's session, once, and no other one.
+// A guard's report ends the worker's session, once, and no other session.
 func TestWorkerDied(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	m.openSession("Sworker", "worker-a", "alpha", taskTarget("m", "task"))
 	m.openSession("Snode", "n1", "beta", taskTarget("m", "task"))
@@ -79,10 +79,10 @@ func TestWorkerDied(t *testing.T) {
 	}
 }
 
-// TestPostLogs keeps lines of executions, and refuses what is none.
+// Log lines of executions are stored, and anything else is refused.
 func TestPostLogs(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("S1", "n1", "alpha", workflowTarget("m", "flow"))
 	a := m.submit(w, "m", "flow")

@@ -11,8 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// made creates a workspace and gives its id.
-func made(t *testing.T, s *Server, body string, header ...string) string {
+// mustCreateWorkspace creates a workspace and returns its ID.
+func mustCreateWorkspace(t *testing.T, s *Server, body string, header ...string) string {
 	t.Helper()
 	var doc struct{ ID string }
 	w := ask(s, "POST", "/api/create_workspace", body, header...)
@@ -22,15 +22,15 @@ func made(t *testing.T, s *Server, body string, header ...string) string {
 	return doc.ID
 }
 
-// changed asks for a change that must be accepted without a body.
-func changed(t *testing.T, s *Server, path, body string) {
+// mustChange posts a change and checks that it is accepted with an empty response.
+func mustChange(t *testing.T, s *Server, path, body string) {
 	t.Helper()
 	if w := ask(s, "POST", "/api/"+path, body); w.Code != 204 || w.Body.Len() != 0 {
 		t.Errorf("%s %s: %d %s", path, body, w.Code, w.Body)
 	}
 }
 
-func listed(t *testing.T, s *Server) (doc map[string]apitype.Workspace) {
+func fetchWorkspaces(t *testing.T, s *Server) (doc map[string]apitype.Workspace) {
 	t.Helper()
 	w := ask(s, "GET", "/topics/workspaces", "")
 	if err := json.Unmarshal(w.Body.Bytes(), &doc); err != nil {
@@ -39,15 +39,15 @@ func listed(t *testing.T, s *Server) (doc map[string]apitype.Workspace) {
 	return doc
 }
 
-// TestWorkspaceLife takes a workspace through all that can become of it.
+// TestWorkspaceLife takes a workspace through its whole lifecycle.
 func TestWorkspaceLife(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	id := made(t, s, `{"name":"dev/joe","baseId":"`+w+`"}`)
+	id := mustCreateWorkspace(t, s, `{"name":"dev/joe","baseId":"`+w+`"}`)
 	expect := func(name string, base *string, st string) {
 		t.Helper()
-		got := listed(t, s)[id]
+		got := fetchWorkspaces(t, s)[id]
 		if (got.PausedAt > 0) != (st == "paused") {
 			t.Errorf("%s is %s since %d", name, st, got.PausedAt)
 		}
@@ -62,18 +62,18 @@ func TestWorkspaceLife(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", details{"baseId": "invalid"})
 	checkRefusal(t, ask(s, "POST", "/api/update_workspace", this+`,"name":"default"}`), 400, "bad_request", details{"name": "exists"})
 	for range 2 {
-		changed(t, s, "pause_workspace", this+`}`)
+		mustChange(t, s, "pause_workspace", this+`}`)
 		expect("dev/joe", &w, "paused")
 	}
-	changed(t, s, "update_workspace", this+`,"name":"dev/jim"}`)
+	mustChange(t, s, "update_workspace", this+`,"name":"dev/jim"}`)
 	expect("dev/jim", &w, "paused")
-	changed(t, s, "update_workspace", this+`,"baseId":null}`)
+	mustChange(t, s, "update_workspace", this+`,"baseId":null}`)
 	expect("dev/jim", nil, "paused")
-	changed(t, s, "update_workspace", this+`}`)
-	changed(t, s, "resume_workspace", this+`}`)
+	mustChange(t, s, "update_workspace", this+`}`)
+	mustChange(t, s, "resume_workspace", this+`}`)
 	expect("dev/jim", nil, "active")
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: id, Module: "m", Target: "t"})
-	changed(t, s, "archive_workspace", this+`}`)
+	mustChange(t, s, "archive_workspace", this+`}`)
 	expect("dev/jim", nil, "archived")
 	for path, more := range map[string]string{"update_workspace": `,"name":"x"`, "pause_workspace": "", "resume_workspace": "", "archive_workspace": "",
 		"submit_workflow": `,"module":"m","target":"t","arguments":[]`, "cancel_execution": `,"executionId":"` + run.ExecutionID + `"`,
@@ -85,45 +85,44 @@ func TestWorkspaceLife(t *testing.T) {
 	if doc.Code != 200 {
 		t.Error(doc.Code, doc.Body)
 	}
-	if again := made(t, s, `{"name":"dev/jim"}`); again == id {
+	if again := mustCreateWorkspace(t, s, `{"name":"dev/jim"}`); again == id {
 		t.Error("the archived workspace came back")
 	}
 }
 
-// TestWorkspaceChangesOnce: a repeat is answered as the first time and changes nothing, even after
-// a later change.
+// A repeated request gets the same response as the first and changes nothing, even after a later
+// change.
 func TestWorkspaceChangesOnce(t *testing.T) {
 	t.Parallel()
-	s, w := newMemory(t).server(nil)
+	s, w := newMemoryNode(t).server(nil)
 	once := func() string { return `"requestId":"` + ulid.Make().String() + `"` }
 	create := `{"name":"x",` + once() + `}`
-	id := made(t, s, create)
-	if again := made(t, s, create); again != id {
+	id := mustCreateWorkspace(t, s, create)
+	if again := mustCreateWorkspace(t, s, create); again != id {
 		t.Errorf("created %s, then %s", id, again)
 	}
 	rename := `{"workspaceId":"` + w + `","name":"first",` + once() + `}`
-	changed(t, s, "update_workspace", rename)
-	changed(t, s, "update_workspace", `{"workspaceId":"`+w+`","name":"second"}`)
-	changed(t, s, "update_workspace", rename)
-	if name := listed(t, s)[w].Name; name != "second" {
+	mustChange(t, s, "update_workspace", rename)
+	mustChange(t, s, "update_workspace", `{"workspaceId":"`+w+`","name":"second"}`)
+	mustChange(t, s, "update_workspace", rename)
+	if name := fetchWorkspaces(t, s)[w].Name; name != "second" {
 		t.Errorf("a late repeat renamed it to %s", name)
 	}
 	archive := `{"workspaceId":"` + id + `",` + once() + `}`
-	changed(t, s, "archive_workspace", archive)
-	changed(t, s, "archive_workspace", archive)
+	mustChange(t, s, "archive_workspace", archive)
+	mustChange(t, s, "archive_workspace", archive)
 }
 
-// TestRunSeenFromAWorkspace: a run shows the executions of its own workspace and of the one that it
-// is seen from.
+// A run shows the executions of its own workspace and of the workspace that it is viewed from.
 func TestRunSeenFromAWorkspace(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow"})
 	m.finish("s1", run.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
-	derived, other := made(t, s, `{"name":"derived","baseId":"`+w+`"}`), made(t, s, `{"name":"other"}`)
-	foreign := made(t, s, `{"name":"derived"}`, "X-Project", "acme")
+	derived, other := mustCreateWorkspace(t, s, `{"name":"derived","baseId":"`+w+`"}`), mustCreateWorkspace(t, s, `{"name":"other"}`)
+	foreign := mustCreateWorkspace(t, s, `{"name":"derived"}`, "X-Project", "acme")
 	step := `","stepId":"` + run.StepID + `"}`
 	checkRefusal(t, ask(s, "POST", "/api/rerun_step", `{"workspaceId":"`+other+step), 404, "not_found", nil)
 	if rep := ask(s, "POST", "/api/rerun_step", `{"workspaceId":"`+derived+step); rep.Code != 200 {
@@ -154,11 +153,11 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 	}
 }
 
-// TestOtherProjectsDoNotExist asks every route that takes an id for those of another project.
+// TestOtherProjectsDoNotExist calls every route that takes an ID with the IDs of another project.
 func TestOtherProjectsDoNotExist(t *testing.T) {
 	t.Parallel()
 	m, s, w, run := example(t)
-	mine := made(t, s, `{"name":"mine"}`, "X-Project", "acme")
+	mine := mustCreateWorkspace(t, s, `{"name":"mine"}`, "X-Project", "acme")
 	ours := `{"workspaceId":"` + w + `"`
 	own := `{"workspaceId":"` + mine + `"`
 	before := m.store.Index()

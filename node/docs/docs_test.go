@@ -15,11 +15,11 @@ func get(handler http.Handler, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-// forDevelopers are documents that link to the code, and are not served.
+// forDevelopers lists the documents that link to the code and are not served.
 var forDevelopers = map[string]bool{"architecture": true}
 
-// Every document is listed in index.md, looks like a page, and its links lead to pages and headings
-// that are there.
+// Every document is listed in index.md, renders as a page, and links only to existing pages and
+// headings.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
@@ -48,7 +48,7 @@ func TestPages(t *testing.T) {
 				t.Errorf("%s has the link %s, which is wrong where a proxy has the pages below a path", path, link[1])
 			}
 			if strings.HasPrefix(target, "../") {
-				continue // to the page of the node
+				continue // a link to the web UI
 			}
 			if target != "" {
 				target = "/docs/" + strings.TrimPrefix(target, "./")
@@ -68,7 +68,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// The colours come from the node's page.
+// The colours come from the web UI's stylesheet.
 func TestColours(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../ui/static/style.css")
@@ -82,8 +82,8 @@ func TestColours(t *testing.T) {
 	}
 }
 
-// What stands before the first heading of a part, a list in a list and a link in a sentence are no
-// pages of the navigation.
+// Text before the first heading of a part, nested lists and inline links do not become navigation
+// entries.
 func TestNavigation(t *testing.T) {
 	t.Parallel()
 	body := get(Handler(), "/docs/python").Body.String()

@@ -11,8 +11,8 @@ import (
 
 var resultLinks = regexp.MustCompile(`<li><a href="([^"]*)">.*</a>\n<p>`)
 
-// What people look for is among the first three results, and every result leads to a heading that
-// is there.
+// The expected page is among the first three results, and every result links to an existing
+// heading.
 func TestSearchFinds(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
@@ -41,7 +41,7 @@ func TestSearchFinds(t *testing.T) {
 	}
 }
 
-// The page says what was searched for, and a query stays text whatever it contains.
+// The page shows the query, escaped as text whatever it contains.
 func TestSearchPage(t *testing.T) {
 	t.Parallel()
 	handler := Handler()

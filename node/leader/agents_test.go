@@ -46,8 +46,8 @@ func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
 	}
 }
 
-// A stream that breaks during a turn of the scheduler says nothing about the processes behind it:
-// they may still use what is limited.
+// A stream that breaks during a turn of the scheduler does not mean that the agent's processes have
+// exited. They may still be using limited resources.
 func TestBrokenStreamReleasesNothing(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot,
@@ -65,8 +65,8 @@ func TestBrokenStreamReleasesNothing(t *testing.T) {
 	}
 }
 
-// A session that was lost between its admission and its welcome is not taken for alive: it would be
-// renewed forever and given nothing.
+// A session that was lost between its admission and its welcome is not treated as alive. Otherwise
+// it would be renewed forever and assigned nothing.
 func TestLostSessionIsNotAttached(t *testing.T) {
 	t.Parallel()
 	h, put := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen})
@@ -79,7 +79,7 @@ func TestLostSessionIsNotAttached(t *testing.T) {
 	}
 }
 
-// While leases are being ended their session is not renewed.
+// A session is not renewed while its leases are being ended.
 func TestEndingLeasesAreNotRenewed(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
@@ -106,8 +106,8 @@ func TestEndingLeasesAreNotRenewed(t *testing.T) {
 	}
 }
 
-// A leader that hangs takes the connection and says nothing: the agent looks elsewhere long before
-// its lease is over.
+// A hung leader accepts the connection but never responds. The agent tries another node long before
+// its lease expires.
 func TestDialLeavesALeaderThatHangs(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -125,11 +125,11 @@ func TestDialLeavesALeaderThatHangs(t *testing.T) {
 	}
 }
 
-// reads attaches agents: S1 writes the stream R:1_0, the others want items of it. It gives what the
-// writer's agent is told next, "" for nothing.
-func reads(t *testing.T, h *agents, wants map[string]int64) (told func() string) {
+// attachReaders attaches agents: S1 writes the stream R:1_0, and the others request items from it.
+// The returned function returns the next message to the writer's agent, or "" if there is none.
+func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage func() string) {
 	t.Helper()
-	h.started -= reportGracePeriod // it does not wait for other agents
+	h.started -= reportGracePeriod // do not wait for other agents
 	for _, session := range slices.Sorted(maps.Keys(wants)) {
 		hello := helloOf(session)
 		hello.Wants = map[string]int64{"R:1_0": wants[session]}
@@ -177,12 +177,12 @@ func writerAndReaders(ending *state.Ending) []state.Row {
 	}
 }
 
-// A reader whose machine is gone may have a lease of an hour. Its stream goes on without it.
+// A reader on a dead machine may have a lease of an hour. The stream continues without it.
 func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, writerAndReaders(nil)...)
-	told := reads(t, h, map[string]int64{"S2": 3, "S3": 7})
+	told := attachReaders(t, h, map[string]int64{"S2": 3, "S3": 7})
 	if got := told(); got != "item 3" {
 		t.Errorf("told %q, want the item of the slowest reader", got)
 	}
@@ -195,17 +195,16 @@ func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
 	}
 }
 
-// A writer whose stream nothing reads and nothing will ends, so that its slot and limits are free
-// again.
+// A writer whose stream has no current or future readers is ended, which frees its slot and limits.
 func TestUnreadStreamsEnd(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	rows := writerAndReaders(nil)
 	h, put := agentsWith(t, func() time.Duration { return now }, rows...)
-	told := reads(t, h, map[string]int64{"S2": 3})
+	told := attachReaders(t, h, map[string]int64{"S2": 3})
 	look := func(want string) {
 		t.Helper()
-		told() // what came before
+		told() // discard earlier messages
 		h.endUnread(h.l.Store.View())
 		if got := told(); got != want {
 			t.Errorf("after %v the writer was told %q, want %q", now, got, want)
@@ -214,7 +213,7 @@ func TestUnreadStreamsEnd(t *testing.T) {
 	look("")
 	h.Wanted("S2", h.conns["S2"].conn, &wire.Wanted{Stream: "R:1_0", Item: -1})
 	h.started = now
-	look("") // a new leader may not have heard of all readers
+	look("") // a new leader may not have all readers' reports yet
 	now += reportGracePeriod
 	look("over")
 	returned := *rows[len(rows)-2].(*state.Execution)
@@ -223,16 +222,16 @@ func TestUnreadStreamsEnd(t *testing.T) {
 	h.unread = nil
 	look("")
 	now += unreadTimeout - 1
-	look("") // a client may come
+	look("") // a client may still connect
 	now++
 	look("over")
 }
 
-// What an agent has said on a connection may be heard after it has come back on another one.
+// An agent's message on an old connection may be handled after the agent has reconnected.
 func TestWhatReadersWantedBeforeTheyCameBack(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
-	told := reads(t, h, map[string]int64{"S2": 3})
+	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3})
 	before := h.conns["S2"].conn
 	hello := helloOf("S2")
 	hello.Wants = map[string]int64{"R:1_0": 5}
@@ -242,28 +241,28 @@ func TestWhatReadersWantedBeforeTheyCameBack(t *testing.T) {
 		t.Fatal("not attached")
 	}
 	h.Wanted("S2", before, &wire.Wanted{Stream: "R:1_0", Item: 4})
-	if got := told(); got != "item 5" {
+	if got := nextMessage(); got != "item 5" {
 		t.Errorf("told %q at last, want what the reader wants now", got)
 	}
 }
 
-// Readers that cannot see a stream do not hold it up.
+// Readers that have no access to a stream do not block it.
 func TestReadersOfOtherProjectsDoNotCount(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
-	told := reads(t, h, map[string]int64{"S2": 3, "S4": 0})
+	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3, "S4": 0})
 	h.Wanted("S4", h.conns["S4"].conn, &wire.Wanted{Stream: "R:1_0", Item: 1})
-	if got := told(); got != "item 3" {
+	if got := nextMessage(); got != "item 3" {
 		t.Errorf("told %q", got)
 	}
 }
 
-// A writer that waits for readers would never hear that its stream was cancelled.
+// A writer that waits for readers would otherwise never learn that its stream was cancelled.
 func TestStreamsCancelledWhileTheWriterIsNotConnected(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {
 		h, _ := agentsWith(t, clock.Boot, writerAndReaders(&state.Ending{Reason: reason})...)
-		if got := reads(t, h, nil)(); got != want {
+		if got := attachReaders(t, h, nil)(); got != want {
 			t.Errorf("%s: the agent is told %q, want %q", reason, got, want)
 		}
 	}

@@ -14,7 +14,8 @@ func helloOf(session string) *wire.Hello {
 	return &wire.Hello{Open: scheduler.OpenSession{Session: session}}
 }
 
-// agentsWith returns the agents of a leader that decides nothing, on a state with these rows.
+// agentsWith returns the agents of a leader that makes no decisions, on a state with the given
+// rows.
 func agentsWith(t *testing.T, clock func() time.Duration, rows ...state.Row) (*agents, func(...state.Row)) {
 	t.Helper()
 	store, put := testkit.Store(t, rows...)

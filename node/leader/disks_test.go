@@ -7,8 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// appends are voters with an id each, whose appends take so many milliseconds.
-func appends(self int, others map[string]int) VoterDisks {
+// voterDisks returns voters with the given append latencies in milliseconds. others is keyed by
+// node ID.
+func voterDisks(self int, others map[string]int) VoterDisks {
 	d := VoterDisks{Voters: 1 + len(others), Self: wire.Load{Append: time.Duration(self) * time.Millisecond}, Others: map[string]wire.Load{}}
 	for id, ms := range others {
 		d.Others[id] = wire.Load{Append: time.Duration(ms) * time.Millisecond}
@@ -18,7 +19,7 @@ func appends(self int, others map[string]int) VoterDisks {
 
 func TestWhoShouldLead(t *testing.T) {
 	t.Parallel()
-	full := appends(2, map[string]int{"b": 1, "c": 9})
+	full := voterDisks(2, map[string]int{"b": 1, "c": 9})
 	full.Self.Full = true
 	full.Others["b"] = wire.Load{Full: true, Append: time.Millisecond}
 	none := full
@@ -28,15 +29,15 @@ func TestWhoShouldLead(t *testing.T) {
 		slow, full bool
 		best       string
 	}{
-		"alone":                     {disks: appends(900, nil)},
-		"all are fast":              {disks: appends(3, map[string]int{"b": 1, "c": 2}), best: "b"},
-		"a follower is slow":        {disks: appends(3, map[string]int{"b": 200, "c": 2}), best: "c"},
-		"the leader is slow":        {disks: appends(200, map[string]int{"b": 9, "c": 3}), best: "c", slow: true},
-		"all are slow":              {disks: appends(200, map[string]int{"b": 190, "c": 120}), best: "c"},
-		"all but one are slow":      {disks: appends(200, map[string]int{"b": 190, "c": 5}), best: "c", slow: true},
-		"slower, but fast enough":   {disks: appends(30, map[string]int{"b": 1, "c": 1}), slow: false, best: "*"},
-		"nothing known of others":   {disks: appends(200, map[string]int{"b": 0}), best: "b"},
-		"a known one is preferred":  {disks: appends(200, map[string]int{"b": 0, "c": 7}), best: "c", slow: true},
+		"alone":                     {disks: voterDisks(900, nil)},
+		"all are fast":              {disks: voterDisks(3, map[string]int{"b": 1, "c": 2}), best: "b"},
+		"a follower is slow":        {disks: voterDisks(3, map[string]int{"b": 200, "c": 2}), best: "c"},
+		"the leader is slow":        {disks: voterDisks(200, map[string]int{"b": 9, "c": 3}), best: "c", slow: true},
+		"all are slow":              {disks: voterDisks(200, map[string]int{"b": 190, "c": 120}), best: "c"},
+		"all but one are slow":      {disks: voterDisks(200, map[string]int{"b": 190, "c": 5}), best: "c", slow: true},
+		"slower, but fast enough":   {disks: voterDisks(30, map[string]int{"b": 1, "c": 1}), slow: false, best: "*"},
+		"nothing known of others":   {disks: voterDisks(200, map[string]int{"b": 0}), best: "b"},
+		"a known one is preferred":  {disks: voterDisks(200, map[string]int{"b": 0, "c": 7}), best: "c", slow: true},
 		"the leader and one full":   {disks: full, full: true, best: "c"},
 		"nobody else with any room": {disks: none, full: true},
 	} {
@@ -50,10 +51,11 @@ func TestWhoShouldLead(t *testing.T) {
 	}
 }
 
-// One bad moment does not cost a node the lead, nor does a measurement from before an idle time.
+// A node loses leadership neither for one latency spike nor for a measurement from before an idle
+// period.
 func TestSlownessHasToLast(t *testing.T) {
 	t.Parallel()
-	slow, fast := appends(200, map[string]int{"b": 2}), appends(2, map[string]int{"b": 2})
+	slow, fast := voterDisks(200, map[string]int{"b": 2}), voterDisks(2, map[string]int{"b": 2})
 	var s slowness
 	look := func(d VoterDisks, appends uint64) bool {
 		d.Appends = s.appends + appends
@@ -74,7 +76,7 @@ func TestSlownessHasToLast(t *testing.T) {
 		t.Error("slow for long, and nothing follows")
 	}
 	look(fast, 1)
-	if very := appends(3000, map[string]int{"b": 2}); look(very, 1) || !look(very, 1) {
+	if very := voterDisks(3000, map[string]int{"b": 2}); look(very, 1) || !look(very, 1) {
 		t.Error("appends of three seconds are not enough at the second look")
 	}
 }

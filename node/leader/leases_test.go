@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// votersHost says only whether its node is the only voter.
+// votersHost is a RaftHost that only reports whether its node is the only voter.
 type votersHost struct {
 	RaftHost
 	alone bool
@@ -20,8 +20,8 @@ type votersHost struct {
 
 func (h votersHost) Alone() bool { return h.alone }
 
-// silentAfter returns the leader of node N, which has led for an hour, and a function that looks at
-// a session's leases once and gives the names of the requests that follow.
+// silentAfter returns the leader on node N, which has led for an hour, and a function that checks a
+// session's leases once and returns the names of the resulting requests.
 func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(session string) []string) {
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, rows...)
@@ -40,11 +40,10 @@ func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(ses
 	}
 }
 
-// A leader of long standing opens a session, and looks at its leases before the agent has been
-// welcomed.
+// A long-running leader opens a session and checks its leases before the agent has been welcomed.
 func TestNewSessionIsNotSilent(t *testing.T) {
 	t.Parallel()
-	l, look := silentAfter(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
+	l, checkSession := silentAfter(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
 	hello := helloOf("S1")
 	hello.Fresh, hello.Open.Project, hello.Open.Workspace, hello.Open.Node = true, "p", "w", "M"
 	admitted := make(chan error, 1)
@@ -62,23 +61,23 @@ func TestNewSessionIsNotSilent(t *testing.T) {
 	if l.Store.View().Session("S1") == nil {
 		t.Fatal("there is no session")
 	}
-	if names := look("S1"); len(names) > 0 {
+	if names := checkSession("S1"); len(names) > 0 {
 		t.Errorf("a session that has just been opened is followed by %v", names)
 	}
 }
 
-// The only voter needs no fence for what it runs. What an earlier start of it ran is lost all the
-// same, although no agent comes any more that would open another session.
+// The only voter needs no fencing for its own executions. Those from before its restart are still
+// declared lost, even if no agent connects to open another session.
 func TestSilenceOfTheOnlyVoter(t *testing.T) {
 	t.Parallel()
-	l, look := silentAfter(t, true,
+	l, checkSession := silentAfter(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},
 		&state.Session{ID: "present", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
 	l.Agents.renewed("present", time.Minute)
-	if names := look("earlier"); !slices.Equal(names, []string{"lose_session"}) {
+	if names := checkSession("earlier"); !slices.Equal(names, []string{"lose_session"}) {
 		t.Errorf("the session of an earlier start is followed by %v", names)
 	}
-	if names := look("present"); !slices.Equal(names, []string{"note_contact"}) {
+	if names := checkSession("present"); !slices.Equal(names, []string{"note_contact"}) {
 		t.Errorf("the present session is followed by %v", names)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSecretsForExecutions: an execution gets what its target asks for, from the nearest workspace,
-// or a sentence that says what to do.
+// An execution gets the secrets that its target requests, from the nearest workspace, or an error
+// that says what to do.
 func TestSecretsForExecutions(t *testing.T) {
 	t.Parallel()
 	newVault := func(key byte) *vault.Vault {

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// surveyOf has the answers of the nodes a, b and c, such as "x y||!": files, none, or an error. "?"
-// is no answer.
+// surveyOf returns a survey with the answers of nodes a, b and c, such as "x y||!": files, no
+// files, or an error. "?" means no answer.
 func surveyOf(answers string) *survey {
 	s := &survey{answers: map[string]*wire.Probed{}}
 	for i, answer := range strings.Split(answers, "|") {

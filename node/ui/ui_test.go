@@ -60,14 +60,13 @@ var (
 	imports    = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
 	named      = regexp.MustCompile(`(?m)^import \{ ([^}]+) \} from "(\.[^"]+)"`)
 	documented = regexp.MustCompile(`"docs/([^"#]+)`)
-	// absolute finds addresses that begin at the host. Those of get, post and follow are made
-	// relative by api.js.
+	// absolute matches host-relative URLs. api.js makes the URLs of get, post and follow relative.
 	absolute = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
 	linked   = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
 )
 
-// TestPageStandsAlone: everything that it needs is embedded, and nothing in it needs a laxer policy
-// than default-src 'self'.
+// Everything that the web UI needs is embedded, and nothing in it needs a laxer policy than
+// default-src 'self'.
 func TestPageStandsAlone(t *testing.T) {
 	t.Parallel()
 	files := load()
@@ -125,8 +124,8 @@ func TestPageStandsAlone(t *testing.T) {
 	}
 }
 
-// TestLibraries compares the libraries with what their makers have published, as
-// static/vendor/libraries.txt says.
+// TestLibraries compares the vendored libraries with their upstream releases, as recorded in
+// static/vendor/libraries.txt.
 func TestLibraries(t *testing.T) {
 	t.Parallel()
 	files := load()
@@ -146,7 +145,7 @@ func TestLibraries(t *testing.T) {
 	}
 }
 
-// TestScripts runs the page's own code where there is a program for it.
+// TestScripts runs the web UI's JavaScript if Node.js is installed.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	node, err := exec.LookPath("node")

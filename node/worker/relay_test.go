@@ -19,8 +19,9 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// relayed starts a relay and gives the worker's end, the leader's end, and how the relay ended.
-func relayed(t *testing.T, dialled error) (worker, leader wire.Conn, ended chan error) {
+// startRelay starts a relay and returns the worker's end, the leader's end, and a channel for the
+// relay's result.
+func startRelay(t *testing.T, dialled error) (worker, leader wire.Conn, ended chan error) {
 	t.Helper()
 	worker, mine := wire.Pipe()
 	theirs, leader := wire.Pipe()
@@ -35,7 +36,7 @@ func helloFrom(node string) *wire.Frame {
 	return &wire.Frame{Hello: &wire.Hello{Fresh: true, Open: scheduler.OpenSession{Session: "S1", Node: node, Project: "other"}}}
 }
 
-func asks(t *testing.T, r scheduler.Request) *wire.Frame {
+func requestFrame(t *testing.T, r scheduler.Request) *wire.Frame {
 	t.Helper()
 	body, err := scheduler.EncodeRequest(r)
 	if err != nil {
@@ -44,13 +45,13 @@ func asks(t *testing.T, r scheduler.Request) *wire.Frame {
 	return &wire.Frame{Request: &wire.Ask{ID: 1, Body: body}}
 }
 
-// TestRelay passes frames on both ways, in order, in the project of the connection.
+// The relay forwards frames in both directions, in order, within the project of the connection.
 func TestRelay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		worker, leader, ended := relayed(t, nil)
+		worker, leader, ended := startRelay(t, nil)
 		worker.Send(helloFrom("worker-a"))
-		worker.Send(asks(t, &scheduler.UpdateSession{Session: "S1"}))
+		worker.Send(requestFrame(t, &scheduler.UpdateSession{Session: "S1"}))
 		worker.Send(&wire.Frame{Renew: &wire.Renew{Seq: 7}})
 		var got []*wire.Frame
 		for len(got) < 3 {
@@ -78,7 +79,7 @@ func TestRelay(t *testing.T) {
 	})
 }
 
-// TestRelayRefuses what an attached agent has no right to say.
+// The relay refuses messages that an attached agent is not authorized to send.
 func TestRelayRefuses(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct {
@@ -88,16 +89,16 @@ func TestRelayRefuses(t *testing.T) {
 		"node":            {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "call itself node"},
 		"no hello":        {[]*wire.Frame{{Renew: &wire.Renew{Seq: 1}}}, "must be hello"},
 		"two hellos":      {[]*wire.Frame{helloFrom("worker-a"), helloFrom("worker-b")}, "twice"},
-		"other session":   {[]*wire.Frame{helloFrom("worker-a"), asks(t, &scheduler.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
-		"foreign request": {[]*wire.Frame{helloFrom("worker-a"), asks(t, &scheduler.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
-		"another session": {[]*wire.Frame{helloFrom("worker-a"), asks(t, &scheduler.OpenSession{Session: "S1", Node: "n"})}, "own session"},
+		"other session":   {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
+		"foreign request": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
+		"another session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.OpenSession{Session: "S1", Node: "n"})}, "own session"},
 		"garbage":         {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Ask{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				worker, leader, ended := relayed(t, nil)
+				worker, leader, ended := startRelay(t, nil)
 				for _, f := range tt.frames {
 					worker.Send(f)
 				}
@@ -109,7 +110,7 @@ func TestRelayRefuses(t *testing.T) {
 				}
 				short, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				for { // nothing of it got through
+				for { // none of it was forwarded
 					frames, err := leader.Recv(short)
 					if err != nil {
 						break
@@ -125,12 +126,11 @@ func TestRelayRefuses(t *testing.T) {
 	}
 }
 
-// TestRelayAnswersNewerRequests: the node cannot tell in whose name they are made, so it passes
-// none on.
+// The node cannot determine on whose behalf a newer request is made, so it forwards none.
 func TestRelayAnswersNewerRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		worker, leader, ended := relayed(t, nil)
+		worker, leader, ended := startRelay(t, nil)
 		var body []byte
 		request := map[string]any{"k": 250, "b": []byte{}, "s": 1000, "w": "alerts", "r": "9.0.0"}
 		if err := codec.NewEncoderBytes(&body, wire.FrameHandle).Encode(request); err != nil {
@@ -147,11 +147,11 @@ func TestRelayAnswersNewerRequests(t *testing.T) {
 	})
 }
 
-// TestRelayWithoutLeader ends the worker's stream, so that it comes again.
+// Without a leader, the relay closes the worker's stream, so that the worker reconnects.
 func TestRelayWithoutLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		worker, leader, ended := relayed(t, peers.ErrNoQuorum)
+		worker, leader, ended := startRelay(t, peers.ErrNoQuorum)
 		worker.Send(helloFrom("worker-a"))
 		if err := <-ended; !errors.Is(err, peers.ErrNoQuorum) {
 			t.Errorf("ended with %v", err)
@@ -163,8 +163,8 @@ func TestRelayWithoutLeader(t *testing.T) {
 	})
 }
 
-// TestMessagesWithoutFrames: a client may send anything. A message without a frame ends the
-// connection, and nothing else.
+// A client may send anything. A message without a frame closes the connection and has no other
+// effect.
 func TestMessagesWithoutFrames(t *testing.T) {
 	t.Parallel()
 	for name, data := range map[string][]byte{
@@ -179,14 +179,14 @@ func TestMessagesWithoutFrames(t *testing.T) {
 	}
 }
 
-// nothingRuns is a runner of an agent that gets no executions.
-type nothingRuns struct{ agent.Runner }
+// idleRunner is the runner of an agent that gets no executions.
+type idleRunner struct{ agent.Runner }
 
-func (nothingRuns) AliveUntil(int64) {}
+func (idleRunner) AliveUntil(int64) {}
 
-func (nothingRuns) KillAll() {}
+func (idleRunner) KillAll() {}
 
-// The node answers what a worker asks about streams. Everything else about them goes to the leader.
+// The node serves a worker's stream queries. All other stream messages go to the leader.
 func TestAWorkerReadsStreamsFromItsNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -233,7 +233,7 @@ func TestAWorkerReadsStreamsFromItsNode(t *testing.T) {
 			}
 		}()
 		start := time.Now()
-		a := agent.New(agent.Config{Log: hclog.NewNullLogger(), Runner: nothingRuns{}, Clock: func() time.Duration { return time.Since(start) },
+		a := agent.New(agent.Config{Log: hclog.NewNullLogger(), Runner: idleRunner{}, Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(context.Context) (wire.Conn, error) { return agentEnd, nil }})
 		a.Start()
 		defer a.Stop()

@@ -18,7 +18,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// needGroups skips the test if cgroups cannot be made here. COFLUX_TEST_GROUPS=must forbids it.
+// needGroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// skipping.
 func needGroups(t *testing.T) Groups {
 	t.Helper()
 	g := OpenGroups()
@@ -31,7 +32,7 @@ func needGroups(t *testing.T) Groups {
 	return g
 }
 
-// What an earlier node has left is removed, what is in use is not.
+// Cgroups left by an earlier node are removed, unless they are in use.
 func TestLeftGroups(t *testing.T) {
 	g := needGroups(t)
 	old, used := filepath.Join(g.Dir, groupPrefix+"-old-1"), filepath.Join(g.Dir, groupPrefix+"-used-1")
@@ -50,7 +51,7 @@ func TestLeftGroups(t *testing.T) {
 	}
 }
 
-// inGroup starts a process in a cgroup; it ends with the test, and the group with it.
+// inGroup starts a process in a cgroup. Both are removed when the test ends.
 func inGroup(t *testing.T, dir string, argv ...string) *exec.Cmd {
 	t.Helper()
 	f, err := os.Open(dir)
@@ -75,8 +76,8 @@ func inGroup(t *testing.T, dir string, argv ...string) *exec.Cmd {
 	return cmd
 }
 
-// openGroupsEnv makes a process of this program say what OpenGroups finds, and in which group it is
-// then.
+// openGroupsEnv makes the test binary print the result of OpenGroups, and the cgroup that it is in
+// afterwards.
 const openGroupsEnv = "COFLUX_TEST_OPEN_GROUPS"
 
 func openGroupsMain() {
@@ -85,13 +86,13 @@ func openGroupsMain() {
 	fmt.Println(filepath.Base(g.Dir), filepath.Base(own), g.Why, err)
 }
 
-// A node makes groups in the one that it is alone in, or in the one above when a service manager
-// has put it where it would have gone itself.
+// A node creates cgroups in its own cgroup if it is alone there, or in the parent if a service
+// manager has put it where it would have moved itself.
 func TestWhereGroupsAreMade(t *testing.T) {
 	root := needGroups(t).Dir
 	for name, c := range map[string]struct {
 		leaf  string // where it is started, below a group of the test's own
-		other bool   // whether something else is there
+		other bool   // whether another process is there
 		want  string // NAME is the name of the test's own group
 	}{
 		"alone":       {"", false, "NAME coflux-node  <nil>"},

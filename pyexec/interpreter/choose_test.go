@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// fake writes an interpreter that answers the probe with text.
+// fake writes an interpreter that responds to the probe with text.
 func fake(t *testing.T, dir, text string) string {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -20,8 +20,8 @@ func fake(t *testing.T, dir, text string) string {
 	return file
 }
 
-// program writes a file that is run at once. A process that another test forks meanwhile would hold
-// it open for writing, and then it cannot be run.
+// program writes an executable that is run immediately. A process that another test forked during
+// the write would hold it open for writing, which would prevent running it.
 func program(t *testing.T, file, text string) {
 	t.Helper()
 	syscall.ForkLock.RLock()
@@ -149,7 +149,7 @@ func TestChoice(t *testing.T) {
 	}
 }
 
-// A node that pip, uv or pipx installed finds what was installed with it.
+// A node installed by pip, uv or pipx finds what was installed with it.
 func TestInterpreterBesideTheProgram(t *testing.T) {
 	t.Parallel()
 	env := t.TempDir()
@@ -219,8 +219,8 @@ func TestEnvironmentsOfUvx(t *testing.T) {
 	expect("made by 'uvx --with pandas'", ofUvx)
 }
 
-// Files that are called like modules of Python do not keep the interpreter from being found, and
-// are named when they may be the cause of an error.
+// Files named like standard library modules do not prevent finding the interpreter, and are
+// reported if they may be the cause of an error.
 func TestFilesCalledLikeModulesOfPython(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"json.py", "os.py", "re.py", "shop.py"} {
@@ -235,10 +235,10 @@ func TestFilesCalledLikeModulesOfPython(t *testing.T) {
 	if said := p.Hidden("shop", "module 'json' has no attribute 'dumps'"); !strings.Contains(said, filepath.Join(dir, "json.py")) {
 		t.Errorf("said %q of %q", said, p.Hides)
 	}
-	if said := p.Hidden("json", "KeyError: 'json' ("+filepath.Join(dir, "json.py")+", line 3)"); said != "" { // the file is what the user wants
-		t.Errorf("an error of the file itself: %q", said)
+	if hint := p.Hidden("json", "KeyError: 'json' ("+filepath.Join(dir, "json.py")+", line 3)"); hint != "" { // the file is what the user wants
+		t.Errorf("an error of the file itself: %q", hint)
 	}
-	if said := p.Hidden("shop", "name 'shop' is not defined"); said != "" {
-		t.Errorf("said %q", said)
+	if hint := p.Hidden("shop", "name 'shop' is not defined"); hint != "" {
+		t.Errorf("said %q", hint)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The package that is installed is found by Python and by installers, may be installed again, and
-// replaces no other project's package.
+// The installed package is found by Python and by installers, can be reinstalled, and replaces no
+// other project's package.
 func TestInstall(t *testing.T) {
 	env := filepath.Join(t.TempDir(), "env")
 	if out, err := exec.Command(cmp.Or(os.Getenv("COFLUX_TEST_PYTHON"), "python3"), "-m", "venv", "--without-pip", env).CombinedOutput(); err != nil {
@@ -52,7 +52,7 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// checkWheel: the package of our own wheel is left alone, whatever its version.
+// checkWheel checks that the package from our own wheel is left alone, whatever its version.
 func checkWheel(t *testing.T, python, dir string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, "_json.py"), nil, 0o600); err != nil {

@@ -11,8 +11,8 @@ import (
 // toolsEnv names a directory with the real poetry and uv.
 const toolsEnv = "COFLUX_TEST_TOOLS"
 
-// TestTheRealTools has the real poetry and uv manage a project, each with its environment somewhere
-// else than in the project. It depends on the process's environment and directory, so it is not
+// TestTheRealTools uses the real poetry and uv to manage a project, each with its environment
+// outside the project. It depends on the process's environment and directory, so it is not
 // parallel.
 func TestTheRealTools(t *testing.T) {
 	tools := os.Getenv(toolsEnv)
@@ -22,8 +22,8 @@ func TestTheRealTools(t *testing.T) {
 	project := "[project]\nname = 'shop'\nversion = '1'\nrequires-python = '>=3.10'\ndependencies = []\n"
 	for _, c := range []struct {
 		tool, more string
-		env        func(dir string) (name, value string) // where it makes environments
-		install    []string                              // nil = made when it is asked for
+		env        func(dir string) (name, value string) // where it creates environments
+		install    []string                              // nil = created on demand
 	}{
 		{"uv", "[tool.uv]\npackage = false\n", func(dir string) (string, string) { return "UV_PROJECT_ENVIRONMENT", filepath.Join(dir, "made") }, nil},
 		{"poetry", "[tool.poetry]\npackage-mode = false\n", func(dir string) (string, string) { return "POETRY_VIRTUALENVS_PATH", dir }, []string{"install", "-q"}},

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// put writes a file and the directories above it.
+// put writes a file and creates its parent directories.
 func put(t *testing.T, file, text string) {
 	t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
@@ -21,8 +21,8 @@ func put(t *testing.T, file, text string) {
 	}
 }
 
-// The states that pip leaves when the other package comes and goes. .ci/install does the same with
-// the real packages.
+// The test covers the states that pip leaves when the other package is installed and uninstalled.
+// .ci/install does the same with the real packages.
 func TestCollision(t *testing.T) {
 	t.Parallel()
 	env := filepath.Join(t.TempDir(), "env[1]")

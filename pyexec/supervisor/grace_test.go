@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Tests of a pool do not notice this: it kills a supervisor that takes long for KillAll.
+// The pool's tests do not cover this, because the pool kills a supervisor that is slow to complete
+// KillAll.
 func TestFenceEndsGraces(t *testing.T) {
 	t.Parallel()
 	s := &server{procs: map[int]uint64{}, grace: newGracePeriods()}

@@ -2,7 +2,7 @@ package supervisor
 
 import "testing"
 
-// The mark says whose a process is: of which guard, and of which of its children.
+// The mark identifies the supervisor that a process belongs to, and which of its children.
 func TestMarks(t *testing.T) {
 	t.Parallel()
 	if err := CanFindStrays(); err != nil {

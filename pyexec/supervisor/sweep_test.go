@@ -53,7 +53,7 @@ func TestSweepOtherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := func(of string) bool { return of == boot+"1" }
-	for name := ""; !strings.Contains(name, "sleep") || !marked(cmd.Process.Pid, own); { // until it has become what it is to be, which begins with the name
+	for name := ""; !strings.Contains(name, "sleep") || !marked(cmd.Process.Pid, own); { // wait for the exec, which changes the name first
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		if err != nil {
 			t.Fatal(err)

@@ -37,17 +37,17 @@ func TestNext(t *testing.T) {
 		// As other schedulers write them.
 		{"9/25 ? ? january sunday-1", "", "2026-01-01T00:00Z", "2026-01-04T00:09Z 2026-01-04T00:34Z 2026-01-04T00:59Z 2026-01-04T01:09Z"},
 		{"0 0 31W,LW 1,8 *", "", "2026-01-01T00:00Z", "2026-01-30T00:00Z 2026-08-31T00:00Z"},
-		// Either of the two days, but both if one begins with `*`.
+		// Either day field may match, but both must if one begins with `*`.
 		{"0 0 13 * fri", "", "2026-01-10T00:00Z", "2026-01-13T00:00Z 2026-01-16T00:00Z"},
 		{"0 0 */2 * fri", "", "2026-01-01T00:00Z", "2026-01-09T00:00Z 2026-01-23T00:00Z"},
-		// A local time that does not exist comes at the next one that does, and one that comes
-		// twice counts once.
+		// A local time that does not exist is due at the next time that does, and one that occurs
+		// twice is due once.
 		{"30 2 * * *", "Europe/Berlin", "2026-03-28T12:00Z", "2026-03-29T01:00Z 2026-03-30T00:30Z"},
 		{"30 2 * * *", "Europe/Berlin", "2026-10-24T12:00Z", "2026-10-25T00:30Z 2026-10-26T01:30Z"},
 		{"0 * * * *", "Europe/Berlin", "2026-10-24T23:30Z", "2026-10-25T00:00Z 2026-10-25T01:00Z 2026-10-25T02:00Z"},
 		{"0 * * * *", "Europe/Berlin", "2026-03-28T23:30Z", "2026-03-29T00:00Z 2026-03-29T01:00Z"},
-		// On the last day of leap years, Go's time package says that the present offset has ended
-		// before.
+		// On the last day of a leap year, Go's time package reports that the current offset has
+		// already ended.
 		{"0 6,18 * * *", "Europe/Berlin", "2040-12-30T18:00Z", "2040-12-31T05:00Z 2040-12-31T17:00Z 2041-01-01T05:00Z"},
 		{"0 0 29 2 */7", "Europe/Berlin", "2026-01-01T00:00Z", "2032-02-28T23:00Z 2060-02-28T23:00Z"},
 		{"30 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00Z", "2026-10-03T15:30Z 2026-10-04T15:30Z"},
@@ -119,8 +119,8 @@ func TestEvery(t *testing.T) {
 	}
 }
 
-// New rules of a time zone move tonight's time to a later instant: it is the same one, and does not
-// come again.
+// When new time zone rules move tonight's due time to a later instant, it is still the same due
+// time and does not fire again.
 func TestFollowing(t *testing.T) {
 	t.Parallel()
 	old, changed := parse(t, "30 2 * * *", "Europe/Berlin"), parse(t, "30 2 * * *", "Europe/London")
@@ -148,8 +148,8 @@ func TestLatest(t *testing.T) {
 	}
 }
 
-// The due times of 20 years are those of another implementation, Python's cronsim. With
-// COFLUX_SLOW=1 in all time zones.
+// Due times over 20 years match those of another implementation, Python's cronsim. COFLUX_SLOW=1
+// checks all time zones.
 func TestAgreesWithCronsim(t *testing.T) {
 	t.Parallel()
 	data, err := os.ReadFile("testdata/cronsim.golden")
@@ -176,7 +176,7 @@ func TestAgreesWithCronsim(t *testing.T) {
 	}
 }
 
-// A random number is another one for each seed, but the same one each time.
+// A random value differs between seeds, but is stable for each seed.
 func TestSettle(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}

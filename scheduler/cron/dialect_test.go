@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The refusal of an expression that another scheduler understands says how to write it here.
+// The error for an expression in another scheduler's syntax shows how to write it here.
 func TestRefusalsOfOtherDialects(t *testing.T) {
 	t.Parallel()
 	for expression, want := range map[string]string{

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Any text is refused with a sentence, or has due times that come one after the other.
+// Any string is either refused with an explanation, or has increasing due times.
 func FuzzParse(f *testing.F) {
 	for _, expression := range []string{
 		"0 2 * * *", "*/15 0-4 1-8 4,9,11 mon-fri", "0 0 L,15W,LW * 5L,mon#2", "? 0 ? * 7", "0 0 1 nov-feb *", "50-10/7 * * * *", "5/15 22-2 * * 6-0",

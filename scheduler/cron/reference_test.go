@@ -13,21 +13,21 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// shown is what a clock and a calendar show at one minute.
-type shown struct{ minute, hour, day, month, weekday, last int8 }
+// wallTime is the local time and date at one minute.
+type wallTime struct{ minute, hour, day, month, weekday, last int8 }
 
-// allowed is an entry of a field as a person would explain it.
-type allowed struct {
+// fieldEntry is an entry of a cron field, with a straightforward predicate for its meaning.
+type fieldEntry struct {
 	text string
-	in   func(shown) bool
+	in   func(wallTime) bool
 }
 
-// clock is what the clocks of a time zone show in each minute of five years, one after the other.
+// clock holds the local time of a time zone for each minute of five years, in order.
 type clock struct {
 	begin    int64 // minutes since 1970
-	shows    []shown
-	repeated []bool          // has shown it before
-	skipped  map[int][]shown // what it would have shown in the minutes before this one, had it not been put forward
+	shows    []wallTime
+	repeated []bool             // the local time has occurred before
+	skipped  map[int][]wallTime // local times skipped just before this minute, when the clock went forward
 	changes  []int
 }
 
@@ -38,14 +38,14 @@ func newClock(t *testing.T, zone string, year int) *clock {
 		t.Fatal(err)
 	}
 	first, end := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC).Unix(), time.Date(year+5, 1, 1, 0, 0, 0, 0, time.UTC).Unix()
-	c := &clock{begin: first / 60, skipped: map[int][]shown{}}
-	calendar := map[int64]shown{}
-	show := func(local int64) shown {
+	c := &clock{begin: first / 60, skipped: map[int][]wallTime{}}
+	calendar := map[int64]wallTime{}
+	show := func(local int64) wallTime {
 		s, known := calendar[local/86400]
 		if !known {
 			day := time.Unix(local, 0).UTC()
 			last := time.Date(day.Year(), day.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day()
-			s = shown{day: int8(day.Day()), month: int8(day.Month()), weekday: int8(day.Weekday()), last: int8(last)}
+			s = wallTime{day: int8(day.Day()), month: int8(day.Month()), weekday: int8(day.Weekday()), last: int8(last)}
 			calendar[local/86400] = s
 		}
 		s.hour, s.minute = int8(local%86400/3600), int8(local%3600/60)
@@ -68,8 +68,8 @@ func newClock(t *testing.T, zone string, year int) *clock {
 	return c
 }
 
-// due are the minutes at which a schedule starts something.
-func (c *clock) due(fits func(shown) bool, fixed bool) (due []int64) {
+// due returns the minutes at which a schedule fires.
+func (c *clock) due(fits func(wallTime) bool, fixed bool) (due []int64) {
 	for i, now := range c.shows {
 		if fits(now) && !(fixed && c.repeated[i]) || fixed && slices.ContainsFunc(c.skipped[i], fits) {
 			due = append(due, c.begin+int64(i))
@@ -78,14 +78,14 @@ func (c *clock) due(fits func(shown) bool, fixed bool) (due []int64) {
 	return due
 }
 
-// parts of a time, in the order of the fields.
-var parts = []func(shown) int{
-	func(s shown) int { return int(s.minute) }, func(s shown) int { return int(s.hour) }, func(s shown) int { return int(s.day) },
-	func(s shown) int { return int(s.month) }, func(s shown) int { return int(s.weekday) },
+// parts extract the components of a time, in field order.
+var parts = []func(wallTime) int{
+	func(s wallTime) int { return int(s.minute) }, func(s wallTime) int { return int(s.hour) }, func(s wallTime) int { return int(s.day) },
+	func(s wallTime) int { return int(s.month) }, func(s wallTime) int { return int(s.weekday) },
 }
 
-// write gives one of the ways to write a number of a field.
-func write(r *rand.Rand, field, n int) string {
+// formatFieldValue returns a random spelling of the value n of a field.
+func formatFieldValue(r *rand.Rand, field, n int) string {
 	if names := fields[field].names; n-fields[field].min < len(names) && r.IntN(3) == 0 {
 		name := names[n-fields[field].min]
 		return []string{name, name[:3], strings.ToUpper(name[:3])}[r.IntN(3)]
@@ -93,40 +93,40 @@ func write(r *rand.Rand, field, n int) string {
 	return fmt.Sprintf([]string{"%d", "%d", "%02d"}[r.IntN(3)], n)
 }
 
-// entry makes an entry of a field.
-func entry(r *rand.Rand, field int) allowed {
+// randomEntry returns a random entry for a field.
+func randomEntry(r *rand.Rand, field int) fieldEntry {
 	f, part := fields[field], parts[field]
 	from := f.min + r.IntN(f.max-f.min+1)
 	if field == 1 && r.IntN(2) == 0 {
 		from = r.IntN(4) // clocks change at night
 	}
 	to, step := from+r.IntN(f.max-from+1), 1+r.IntN(12)
-	every := func(from, to, step int) func(shown) bool {
-		return func(s shown) bool {
+	every := func(from, to, step int) func(wallTime) bool {
+		return func(s wallTime) bool {
 			n := part(s)
 			return from <= n && n <= to && (n-from)%step == 0 || field == 4 && n == 0 && to == 7 && (7-from)%step == 0
 		}
 	}
-	a := write(r, field, from)
+	a := formatFieldValue(r, field, from)
 	switch kind := r.IntN(10); {
 	case kind < 2:
-		return allowed{fmt.Sprintf("*/%d", step), every(f.min, f.max, step)}
+		return fieldEntry{fmt.Sprintf("*/%d", step), every(f.min, f.max, step)}
 	case kind < 4:
-		return allowed{a + "-" + write(r, field, to), every(from, to, 1)}
+		return fieldEntry{a + "-" + formatFieldValue(r, field, to), every(from, to, 1)}
 	case kind < 5 && r.IntN(2) == 0 && from <= f.last:
-		return allowed{fmt.Sprintf("%s/%d", a, step), every(from, f.last, step)}
+		return fieldEntry{fmt.Sprintf("%s/%d", a, step), every(from, f.last, step)}
 	case kind < 5:
-		return allowed{fmt.Sprintf("%s-%s/%d", a, write(r, field, to), step), every(from, to, step)}
+		return fieldEntry{fmt.Sprintf("%s-%s/%d", a, formatFieldValue(r, field, to), step), every(from, to, step)}
 	case kind < 7 && field == 2:
 		return dayOfMonth(r, a, from)
 	case kind < 7 && field == 4:
 		return dayOfWeek(r, a, from%7)
 	}
-	return allowed{a, every(from, from, 1)}
+	return fieldEntry{a, every(from, from, 1)}
 }
 
-func dayOfMonth(r *rand.Rand, text string, n int) allowed {
-	nearest := func(s shown, n int) bool { // whether this is the working day that is nearest to the nth
+func dayOfMonth(r *rand.Rand, text string, n int) fieldEntry {
+	nearest := func(s wallTime, n int) bool { // whether this is the working day nearest to the nth
 		if n > int(s.last) || s.weekday == 0 || s.weekday == 6 {
 			return false
 		}
@@ -138,35 +138,35 @@ func dayOfMonth(r *rand.Rand, text string, n int) allowed {
 		}
 		return true
 	}
-	return []allowed{
-		{"L", func(s shown) bool { return s.day == s.last }},
-		{"LW", func(s shown) bool { return nearest(s, int(s.last)) }},
-		{text + "W", func(s shown) bool { return nearest(s, n) }},
+	return []fieldEntry{
+		{"L", func(s wallTime) bool { return s.day == s.last }},
+		{"LW", func(s wallTime) bool { return nearest(s, int(s.last)) }},
+		{text + "W", func(s wallTime) bool { return nearest(s, n) }},
 	}[r.IntN(3)]
 }
 
-func dayOfWeek(r *rand.Rand, text string, n int) allowed {
+func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 	if r.IntN(2) == 0 {
-		return allowed{text + "L", func(s shown) bool { return int(s.weekday) == n && s.day+7 > s.last }}
+		return fieldEntry{text + "L", func(s wallTime) bool { return int(s.weekday) == n && s.day+7 > s.last }}
 	}
 	nth := 1 + r.IntN(5)
-	return allowed{fmt.Sprintf("%s#%d", text, nth), func(s shown) bool { return int(s.weekday) == n && (int(s.day)+6)/7 == nth }}
+	return fieldEntry{fmt.Sprintf("%s#%d", text, nth), func(s wallTime) bool { return int(s.weekday) == n && (int(s.day)+6)/7 == nth }}
 }
 
-// expressionOf makes an expression, and says which times it allows.
-func expressionOf(r *rand.Rand) (text string, fits func(shown) bool) {
+// randomExpression returns a random expression and a predicate for the times that it matches.
+func randomExpression(r *rand.Rand) (text string, fits func(wallTime) bool) {
 	local := r.IntN(2) == 0 // neither minute nor hour begins with `*`, so that a change of the clock matters
 	var texts [5]string
-	var lists [5][]allowed
+	var lists [5][]fieldEntry
 	for i := range fields {
-		texts[i], lists[i] = "*", []allowed{{"*", func(shown) bool { return true }}}
+		texts[i], lists[i] = "*", []fieldEntry{{"*", func(wallTime) bool { return true }}}
 		if some := r.IntN(3); local && (i < 2 || some == 0) || !local && some > 0 {
-			lists[i] = []allowed{entry(r, i)}
+			lists[i] = []fieldEntry{randomEntry(r, i)}
 			for local && i < 2 && lists[i][0].text[0] == '*' {
-				lists[i][0] = entry(r, i)
+				lists[i][0] = randomEntry(r, i)
 			}
 			for r.IntN(3) == 0 {
-				lists[i] = append(lists[i], entry(r, i))
+				lists[i] = append(lists[i], randomEntry(r, i))
 			}
 			texts[i] = lists[i][0].text
 			for _, more := range lists[i][1:] {
@@ -175,14 +175,14 @@ func expressionOf(r *rand.Rand) (text string, fits func(shown) bool) {
 		}
 	}
 	both := texts[2][0] == '*' || texts[4][0] == '*'
-	return strings.Join(texts[:], " "), func(s shown) bool {
-		fits := func(i int) bool { return slices.ContainsFunc(lists[i], func(a allowed) bool { return a.in(s) }) }
+	return strings.Join(texts[:], " "), func(s wallTime) bool {
+		fits := func(i int) bool { return slices.ContainsFunc(lists[i], func(a fieldEntry) bool { return a.in(s) }) }
 		return fits(0) && fits(1) && fits(3) && (fits(2) && fits(4) || !both && (fits(2) || fits(4)))
 	}
 }
 
-// The due times of random expressions are those that one finds by looking at each minute of five
-// years. COFLUX_SLOW=1 tries more of them.
+// The due times of random expressions match those found by checking each minute of five years.
+// COFLUX_SLOW=1 tries more expressions.
 func TestAgreesWithEachMinute(t *testing.T) {
 	t.Parallel()
 	count := 10
@@ -193,7 +193,7 @@ func TestAgreesWithEachMinute(t *testing.T) {
 		r := rand.New(rand.NewPCG(uint64(seed), 0))
 		c := newClock(t, zone, 2012+r.IntN(3))
 		for range count {
-			text, fits := expressionOf(r)
+			text, fits := randomExpression(r)
 			table, err := Parse(text, 0, zone)
 			if err != nil {
 				if !strings.Contains(err.Error(), "never") || slices.ContainsFunc(c.shows, fits) {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// bank is closed on weekends, at New Year, at Easter and on two more Mondays of 2027.
+// bank reports whether a bank is open on day. It closes on weekends, at New Year, at Easter and on
+// two more Mondays of 2027.
 func bank(day time.Time) bool {
 	return mondayToFriday(day) && !slices.Contains([]string{"01-01", "03-26", "03-29", "02-15", "05-31"}, day.Format("01-02"))
 }

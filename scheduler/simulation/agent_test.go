@@ -12,14 +12,14 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// targets that programs call; the workflow is the only one that a user can start.
+// simTargets are the targets that programs call. A user can start only the workflow.
 var simTargets = []state.DeclaredTarget{
 	{Module: "m", Name: "flow", Type: state.TypeWorkflow},
 	{Module: "m", Name: "a", Type: state.TypeTask, Limits: []state.DeclaredLimit{{Name: "shared", Most: 2, Rate: simRate}, simKey(2)}, Needs: simNeeds["a"]},
 	{Module: "n", Name: "b", Type: state.TypeTask, Limits: []state.DeclaredLimit{simKey(1)}, Needs: simNeeds["b"]},
 }
 
-// simUser submits runs and cancels executions from outside, and repeats what was not answered.
+// simUser submits runs and cancels executions from outside, and retries unanswered requests.
 type simUser struct {
 	*sim
 	n       int
@@ -45,7 +45,7 @@ func (u *simUser) act() {
 				u.request = &scheduler.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pick(u.oracle.home(step)), Step: step.StepID().String()}
 			}
 		case u.chance(7):
-			u.request = u.govern()
+			u.request = u.changeWorkspaces()
 		case u.chance(6):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
 				u.request = &scheduler.Cancel{Workspace: u.pick(u.oracle.execs[id].workspace), Execution: id}
@@ -75,10 +75,10 @@ func (u *simUser) submission() scheduler.Request {
 		r.Retries = u.retries()
 	}
 	if u.chance(30) {
-		r.Cache = someCache(u.rng)
+		r.Cache = randomCache(u.rng)
 	}
 	if u.chance(30) {
-		r.Defer = someParams(u.rng)
+		r.Defer = randomParams(u.rng)
 	}
 	if u.chance(20) {
 		r.IdempotencyKey = fmt.Sprint("key", u.rng.IntN(2))
@@ -95,7 +95,7 @@ func ulidOf(at int64, rng *rand.Rand) string {
 	return id.String()
 }
 
-// program encodes what an execution does: how deep it may call, and the seed of its choices.
+// program encodes an execution's behaviour: its maximum call depth and its random seed.
 func program(depth byte, seed uint64) state.Value {
 	return state.Value{Data: binary.BigEndian.AppendUint64([]byte{depth}, seed)}
 }
@@ -103,41 +103,41 @@ func program(depth byte, seed uint64) state.Value {
 // simAgent runs executions for one session after another.
 type simAgent struct {
 	*sim
-	node    string
-	project string
-	name    string // of the workspace that it is meant for
-	room    string // id of the one that this start has served last
-	refused bool   // its session, as that was archived
-	boot    int
-	opens   int
-	session string
-	slots   int
-	targets []state.DeclaredTarget
-	// provides and accepts are the session's; able agents can run everything there is.
+	node        string
+	project     string
+	name        string // name of its configured workspace
+	workspaceID string // ID of the workspace last served since this boot
+	refused     bool   // its session was refused: the workspace is archived
+	boot        int
+	opens       int
+	session     string
+	slots       int
+	targets     []state.DeclaredTarget
+	// provides and accepts are the session's tags. An able agent can run everything.
 	provides, accepts state.Tags
 	first, able       bool
 	resources         state.Amounts
-	// stream is the term of the leader that it is connected to, 0 for none; reconciled once the
-	// session is known there.
+	// stream is the term of the leader that the agent is connected to, or 0 for none. reconciled is
+	// set once that leader has the session.
 	stream     int
 	generation int // of the stream: replies to an earlier one are lost
 	opening    bool
 	frozen     bool // its executions may outlive its lease
-	draining   bool // stops, and starts again when it is calm
+	draining   bool // is stopping, and restarts once faults end
 	reconciled bool
 	away       int // turns before it tries to connect again
-	// known are the executions that this session ever accepted.
+	// known holds every execution that this session has accepted.
 	known  map[string]bool
 	bodies map[string]*simExecution
-	// results that the leader has not acknowledged.
+	// results holds the results that the leader has not acknowledged.
 	results map[string]state.Result
-	posted  map[string]bool // on the present stream
+	posted  map[string]bool // sent on the current stream
 }
 
 func newSimAgent(s *sim, n int) *simAgent {
 	a := &simAgent{sim: s, node: fmt.Sprint("node", n), project: "p", name: "w", boot: 1, slots: 1 + s.rng.IntN(2), first: n == 0}
 	if n > 0 && s.chance(40) {
-		r := simRooms[s.rng.IntN(len(simRooms))]
+		r := simWorkspaces[s.rng.IntN(len(simWorkspaces))]
 		a.project, a.name = r.project, r.name
 	}
 	for _, t := range simTargets {
@@ -145,12 +145,12 @@ func newSimAgent(s *sim, n int) *simAgent {
 			a.targets = append(a.targets, t)
 		}
 	}
-	a.fresh()
+	a.resetSession()
 	return a
 }
 
-// fresh begins a new session: nothing of the old one is left.
-func (a *simAgent) fresh() {
+// resetSession starts a new session and discards all state of the old one.
+func (a *simAgent) resetSession() {
 	a.disconnect()
 	a.opens++
 	a.session = fmt.Sprintf("%s-s%d", a.node, a.opens)
@@ -160,11 +160,11 @@ func (a *simAgent) fresh() {
 	a.known, a.bodies, a.results = map[string]bool{}, map[string]*simExecution{}, map[string]state.Result{}
 }
 
-// restart is a new start of the node.
+// restart simulates a restart of the node.
 func (a *simAgent) restart() {
 	a.boot++
-	a.room = ""
-	a.fresh()
+	a.workspaceID = ""
+	a.resetSession()
 }
 
 func (a *simAgent) disconnect() {
@@ -177,7 +177,7 @@ func (a *simAgent) disconnect() {
 	}
 }
 
-// fault breaks something at the agent.
+// fault injects a fault into the agent.
 func (a *simAgent) fault() {
 	switch a.rng.IntN(5) {
 	case 4:
@@ -189,7 +189,7 @@ func (a *simAgent) fault() {
 	case 0, 1:
 		a.tracef("%s loses its stream", a.node)
 		a.disconnect()
-	case 2: // its lease runs out; frozen, it may not know
+	case 2: // its lease expires, perhaps undetected if it is frozen
 		a.tracef("%s loses its lease", a.node)
 		old := a.session
 		a.disconnect()
@@ -211,7 +211,7 @@ func (a *simAgent) fault() {
 }
 
 func (a *simAgent) act() {
-	if a.calm && (a.draining || a.first && !a.able) { // executions may wait for what no other agent can run: a drain ends by its time limit
+	if a.calm && (a.draining || a.first && !a.able) { // executions may wait for work that no other agent can run: a drain ends at its timeout
 		a.restart()
 	}
 	if a.stream == 0 {
@@ -235,7 +235,7 @@ func (a *simAgent) act() {
 			a.posted[id] = true
 			a.ask(a.report(id), func(scheduler.Reply) {
 				delete(a.results, id)
-				a.over(id)
+				a.releaseLease(id)
 			})
 		}
 	}
@@ -245,7 +245,7 @@ func (a *simAgent) report(id string) *scheduler.ReportResult {
 	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.used(id, a.results[id])}
 }
 
-// ask sends a request whose reply is lost with the stream.
+// ask sends a request whose reply is lost if the stream disconnects.
 func (a *simAgent) ask(r scheduler.Request, done func(scheduler.Reply)) {
 	generation := a.generation
 	a.send(r, func(reply scheduler.Reply) {
@@ -255,24 +255,24 @@ func (a *simAgent) ask(r scheduler.Request, done func(scheduler.Reply)) {
 	})
 }
 
-// open makes the session known to the leader, then both sides compare what they hold.
+// open registers the session with the leader; then both sides reconcile their executions.
 func (a *simAgent) open() {
-	if a.opening || a.calm && a.refused || !a.leases.back(a) { // no other workspace is made any more
+	if a.opening || a.calm && a.refused || !a.leases.readmit(a) { // no more workspaces will be created
 		return
 	}
 	a.opening = true
-	a.ask(&scheduler.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.room, Node: a.node,
+	a.ask(&scheduler.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
 		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.targets, Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.Supports()}, func(r scheduler.Reply) {
 		a.opening = false
 		a.refused = r.Err != nil && r.Err.Code == scheduler.CodeNotFound
 		if a.refused {
-			return // and asks again
+			return // it will retry
 		}
 		if r.Err != nil || len(a.known) > 0 && a.view().Session(a.session) == nil {
-			a.fresh()
+			a.resetSession()
 			return
 		}
-		a.room = r.Answer.WorkspaceID
+		a.workspaceID = r.Answer.WorkspaceID
 		a.reconcile()
 		a.register()
 	})
@@ -284,7 +284,7 @@ func (a *simAgent) reconcile() {
 	for _, id := range slices.Sorted(maps.Keys(a.bodies)) {
 		if e := execution(v, id); e.Result != nil || e.Session != a.session {
 			delete(a.bodies, id)
-			a.over(id)
+			a.releaseLease(id)
 		}
 	}
 	for _, e := range slices.Collect(v.Assigned(a.session)) {
@@ -315,13 +315,13 @@ func (a *simAgent) event(e scheduler.Event) {
 	case scheduler.EventAbort:
 		delete(a.bodies, id)
 		delete(a.results, id)
-		a.over(id)
+		a.releaseLease(id)
 	case scheduler.EventSessionLost:
-		a.fresh()
+		a.resetSession()
 	}
 }
 
-// accept starts an execution, once in the life of the session.
+// accept starts an execution, at most once per session.
 func (a *simAgent) accept(id string) {
 	if a.known[id] {
 		return
@@ -331,7 +331,7 @@ func (a *simAgent) accept(id string) {
 	if a.starts[id] > 1 {
 		a.failf("execution %s has a second body (on %s)", id, a.node)
 	}
-	a.overlaps(id)
+	a.checkNoOverlap(id)
 	a.bodies[id] = newSimExecution(a, id)
 }
 
@@ -339,7 +339,7 @@ func (a *simAgent) quiet() bool {
 	return a.refused || a.reconciled && !a.draining && len(a.bodies) == 0 && len(a.results) == 0
 }
 
-// soft is what the leader knows of the agents that are connected to it.
+// soft returns the leader's soft state for the connected agents.
 func (s *sim) soft() scheduler.Soft {
 	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}, Holds: s.holds, Silence: func(session string) int64 { return s.leases.silent[session] }}
 	v := s.view()

@@ -10,10 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simTouch is how far UsedAt of an asset may be behind, here.
+// simTouch is how far an asset's UsedAt may lag in the simulator.
 const simTouch = 50
 
-// assetKeys are the keys of the lists of all assets there are.
+// assetKeys are the blob keys of the lists of all assets.
 var assetKeys = func() (keys []string) {
 	for i := range 5 {
 		keys = append(keys, strings.Repeat(fmt.Sprintf("%02x", 0x11*(i+1)), 32))
@@ -21,17 +21,16 @@ var assetKeys = func() (keys []string) {
 	return keys
 }()
 
-// keeper is what an execution makes of assets; its choices are its own.
-type keeper struct {
+// assetUser is an execution's state for assets. It has its own random source.
+type assetUser struct {
 	rng    *rand.Rand
 	left   int
-	assets []string // that it knows of
+	assets []string // assets known to the execution
 }
 
-// keeps has the execution do something about assets, now and then; false when it does something
-// else.
-func (b *simExecution) keeps() bool {
-	k := &b.keeper
+// maybeUseAssets occasionally performs an asset operation, and reports whether it did.
+func (b *simExecution) maybeUseAssets() bool {
+	k := &b.assetUser
 	n := k.rng.IntN(100)
 	switch {
 	case k.left == 0 || n > 15:
@@ -56,8 +55,8 @@ func (b *simExecution) keeps() bool {
 	return true
 }
 
-// some are references to assets that the execution knows of.
-func (k *keeper) some() (refs []state.Reference) {
+// randomRefs returns references to a random subset of the execution's known assets.
+func (k *assetUser) randomRefs() (refs []state.Reference) {
 	for _, id := range k.assets {
 		if k.rng.IntN(2) == 0 {
 			refs = append(refs, state.Reference{Kind: state.KindAsset, ID: id})
@@ -66,14 +65,14 @@ func (k *keeper) some() (refs []state.Reference) {
 	return refs
 }
 
-// simForgetter looks for assets that nothing refers to, and later has them forgotten.
-type simForgetter struct {
+// simAssetCollector finds unreferenced assets, and later requests their removal.
+type simAssetCollector struct {
 	*sim
 	rng  *rand.Rand
 	held *scheduler.ForgetAssets
 }
 
-func (f *simForgetter) act() {
+func (f *simAssetCollector) act() {
 	switch {
 	case f.held != nil && f.rng.IntN(3) == 0:
 		f.send(f.held, nil)
@@ -90,8 +89,8 @@ func (f *simForgetter) act() {
 	}
 }
 
-// used are the keys of lists that rows refer to, in the tables or in packs.
-func (f *simForgetter) used(v *state.View) map[string]bool {
+// used returns the keys of the lists that rows refer to, in the tables or in packs.
+func (f *simAssetCollector) used(v *state.View) map[string]bool {
 	used := map[string]bool{}
 	for row := range v.Rows() {
 		if _, ok := row.(*state.Asset); !ok {
@@ -119,8 +118,8 @@ func with(set map[string]bool, keys []string) map[string]bool {
 	return set
 }
 
-// keeping reports whether a reply is about assets, and checks it.
-func (o *oracle) keeping(r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
+// checkAssetReply reports whether a reply is about assets, and checks it if so.
+func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
 	switch r := r.(type) {
 	case *scheduler.SaveCheckpoints:
 		return true, o.saved(r, reply)
@@ -143,7 +142,7 @@ func (o *oracle) keeping(r scheduler.Request, reply scheduler.Reply) (ours bool,
 }
 
 func (o *oracle) assetAnswered(session, execution string, reply scheduler.Reply, key string) error {
-	e, code := o.speaks(session, execution)
+	e, code := o.authorize(session, execution)
 	switch {
 	case e == nil:
 		return refusedAs(reply, code)
@@ -172,7 +171,7 @@ func isPersisted(v *state.View, execution, asset string) bool {
 	return false
 }
 
-// compareAssets holds that whatever refers to an asset finds it, with all that is known of it.
+// compareAssets checks that every reference to an asset resolves, with all of the asset's metadata.
 func (o *oracle) compareAssets(v *state.View) error {
 	there := map[string]*state.Asset{}
 	for a := range v.Assets() {

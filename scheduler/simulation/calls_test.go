@@ -46,13 +46,13 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 		o.byKey[key] = oracleKey{run, now + scheduler.IdempotencyWindow}
 	}
 	root := &oracleExec{id: reply.Answer.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, after: after(now, r.Delay),
-		later: laterOf(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
-	root.caches(r.Module, r.Target, r.Cache, r.Arguments).need(r.Requires, nil)
+		deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
+	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).need(r.Requires, nil)
 	o.runTags[run], o.runMemo[run], o.runDurable[run] = r.Requires, r.Memo, r.Durable
 	return o.add(root, run, now)
 }
 
-// rerun makes one more attempt of a step; unfinished ones are cancelled with all below them.
+// rerun records a new attempt of a step. Unfinished attempts are cancelled with their descendants.
 func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64) error {
 	if reply.Err != nil && reply.Err.Code == scheduler.CodeExpired && expired(r.RequestID, now) {
 		return nil
@@ -66,7 +66,7 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 	first := o.execs[r.Step+":1"]
 	allowed := first != nil && o.live(r.Workspace) && o.inherits(r.Workspace, first.workspace)
 	if reply.Err != nil {
-		if !allowed || first.parent != nil && first.parent.underDoom(r.Workspace) {
+		if !allowed || first.parent != nil && first.parent.underCancellation(r.Workspace) {
 			return nil
 		}
 		return errors.New("a good re-run was refused")
@@ -88,21 +88,21 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 		return fmt.Errorf("the new attempt is %s, want %s", reply.Answer.ExecutionID, want)
 	}
 	o.byULID[r.RequestID] = reply.Answer.ExecutionID
-	e := o.again(first, r.Workspace, now, now)
+	e := o.addAttempt(first, r.Workspace, now, now)
 	e.lap = o.execs[fmt.Sprintf("%s:%d", r.Step, attempts)].lap
 	o.collapse(e)
 	return o.begins(e, now)
 }
 
-// again books one more attempt of a step in a workspace.
-func (o *oracle) again(of *oracleExec, workspace string, now, due int64) *oracleExec {
+// addAttempt records a new attempt of a step in a workspace.
+func (o *oracle) addAttempt(of *oracleExec, workspace string, now, due int64) *oracleExec {
 	step := of.id[:strings.LastIndexByte(of.id, ':')]
 	n := 1
 	for o.execs[fmt.Sprintf("%s:%d", step, n)] != nil {
 		n++
 	}
 	e := &oracleExec{id: fmt.Sprintf("%s:%d", step, n), workspace: workspace, number: of.number, parent: of.parent, due: due, retries: of.retries, needs: of.needs,
-		later: o.execs[step+":1"].later, same: of.same, maxAge: of.maxAge, made: now, workflow: of.workflow, spawnedBy: of.spawnedBy, memo: of.memo,
+		deferKey: o.execs[step+":1"].deferKey, cacheKey: of.cacheKey, maxAge: of.maxAge, createdAt: now, workflow: of.workflow, spawnedBy: of.spawnedBy, memo: of.memo,
 		recurrent: of.recurrent, delay: of.delay, all: of.all, durable: of.durable, once: of.once}
 	e.waiting = o.waits(e)
 	if e.parent != nil {
@@ -120,7 +120,7 @@ func (o *oracle) add(e *oracleExec, run string, now int64) error {
 	}
 	o.execs[e.id] = e
 	o.order = append(o.order, e.id)
-	e.made = now
+	e.createdAt = now
 	e.waiting = o.waits(e)
 	o.collapse(e)
 	if e.after != 0 {
@@ -130,7 +130,7 @@ func (o *oracle) add(e *oracleExec, run string, now int64) error {
 }
 
 func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now int64) error {
-	parent, code := o.speaks(r.Session, r.Parent)
+	parent, code := o.authorize(r.Session, r.Parent)
 	if parent != nil {
 		for _, c := range parent.children {
 			if c.number == r.Number {
@@ -155,12 +155,12 @@ func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now 
 		return err
 	}
 	child := &oracleExec{id: reply.Answer.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,
-		after: after(now, r.Delay), later: laterOf(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
+		after: after(now, r.Delay), deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
 		recurrent: r.Recurrent, delay: r.Delay}
 	child.workflow = r.Type == state.TypeWorkflow
 	child.once = r.Once
 	child.durable = !r.Once && (o.runDurable[runOf(parent.id)] || child.workflow && r.Durable)
-	child.waitFor(r.WaitFor, r.Arguments).caches(r.Module, r.Target, r.Cache, r.Arguments).need(o.runTags[reply.Answer.RunID], r.Requires)
+	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).need(o.runTags[reply.Answer.RunID], r.Requires)
 	if r.SameNode {
 		child.needs[sameNode] = map[string]bool{parent.node: true}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// compare holds the tables against the books.
+// compare checks the tables against the oracle's model.
 func (o *oracle) compare(t *turn, v *state.View) error {
-	if err := o.compareRooms(v); err != nil {
+	if err := o.compareWorkspaces(v); err != nil {
 		return err
 	}
 	for pass, check := range []func(*turn, *state.View, *oracleExec, *state.Execution) error{o.due, o.abandoned, o.execution, o.assigned} {
@@ -23,7 +23,7 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 			}
 		}
 		rows := o.rows(v)
-		if pass == 0 { // as times come
+		if pass == 0 { // in order of due time
 			slices.SortStableFunc(rows, func(a, b *state.Execution) int {
 				return cmp.Or(cmp.Compare(a.ExecuteAfter, b.ExecuteAfter), cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step))
 			})
@@ -31,7 +31,7 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 		for _, e := range rows {
 			want := o.execs[e.ID().String()]
 			if want == nil && pass < 2 {
-				continue // it follows something that is about to be looked at
+				continue // it follows an execution that is yet to be checked
 			}
 			if want == nil {
 				return fmt.Errorf("nobody asked for execution %s", e.ID())
@@ -52,7 +52,7 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 	return nil
 }
 
-// rows are the executions of the runs that are known, in the order in which sweeps come to them.
+// rows returns the executions of all known runs, in sweep order.
 func (o *oracle) rows(v *state.View) (rows []*state.Execution) {
 	for run := range o.runs {
 		rows = slices.AppendSeq(rows, v.RunExecutions(run, 0))
@@ -63,8 +63,8 @@ func (o *oracle) rows(v *state.View) (rows []*state.Execution) {
 	return rows
 }
 
-// abandoned takes over what was given up, in the order of the sweeps: what follows it may take the
-// place of others.
+// abandoned records abandoned executions in sweep order, because their successors may replace other
+// executions.
 func (o *oracle) abandoned(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
 	if want.result != "" || e.Result == nil || e.Result.Type != state.ResultAbandoned && !strings.HasPrefix(resultText(e.Result), gaveUp) {
 		return nil
@@ -72,7 +72,7 @@ func (o *oracle) abandoned(t *turn, _ *state.View, want *oracleExec, e *state.Ex
 	return o.result(t, want, e)
 }
 
-// execution checks one row and takes over what may have changed by itself.
+// execution checks one row, and records changes that may have happened without a request.
 func (o *oracle) execution(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
 	step := v.Step(e.ID().StepID())
 	parent := ""
@@ -111,8 +111,8 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 		return fmt.Errorf("given to %s, was with %s already", e.Session, want.session)
 	case want.doomed || want.result != "" || e.Result != nil:
 		return fmt.Errorf("given to %s although it is over", e.Session)
-	case o.rooms[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
-		return fmt.Errorf("given to %s although its workspace is %s", e.Session, o.rooms[want.workspace].state)
+	case o.workspaces[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
+		return fmt.Errorf("given to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
 	case o.waits(want):
 		return fmt.Errorf("given away although it waits for %v %v", want.all, want.any)
 	case want.due > t.now:
@@ -133,13 +133,13 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 		}
 	}
 	want.session, want.node = e.Session, o.sessions[e.Session].node
-	return o.elsewhere(t, v, want, e)
+	return o.checkRetryNode(t, v, want, e)
 }
 
-// awaited reports whether an execution may go to a session that drains: no other one could run it,
-// and its caller stays there until it has ended.
+// awaited reports whether an execution may be assigned to a draining session: no other session
+// could run it, and its caller stays there until it has ended.
 func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bool {
-	if o.able(v, want, e) != "" {
+	if o.ableSession(v, want, e) != "" {
 		return false
 	}
 	for want.spawnedBy != nil {
@@ -160,8 +160,8 @@ func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bo
 	return false
 }
 
-// mayLive gives an earlier attempt in the same workspace that is not known to be gone, nil when
-// there is none.
+// mayLive returns an earlier attempt in the same workspace that may still be alive, or nil if there
+// is none.
 func (o *oracle) mayLive(t *turn, v *state.View, e *state.Execution) *state.Execution {
 	for before := range v.Attempts(e.ID().StepID()) {
 		if before.Workspace != e.Workspace || before.Session == "" || before.Attempt == e.Attempt ||
@@ -178,9 +178,9 @@ func (o *oracle) mayLive(t *turn, v *state.View, e *state.Execution) *state.Exec
 	return nil
 }
 
-// elsewhere: after a failure another node comes first, if one could take the execution at the end
-// of the turn.
-func (o *oracle) elsewhere(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
+// checkRetryNode checks that a retry prefers another node, if one could take the execution at the
+// end of the turn.
+func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
 	if want.before == nil || !failure(want.before.result) || want.before.node != want.node {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (o *oracle) elsewhere(t *turn, v *state.View, want *oracleExec, e *state.Ex
 	}
 	for id, soft := range t.soft.Sessions {
 		s := v.Session(id)
-		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.suits(id, want) && spare(v, s, e) && soft.Running+given[id] < s.Slots &&
+		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.suits(id, want) && hasCapacity(v, s, e) && soft.Running+given[id] < s.Slots &&
 			soft.Roots+given[id] < scheduler.RootsPerSlot*s.Slots {
 			return fmt.Errorf("given to %s, where the attempt before it failed, although %s could take it", want.node, s.Node)
 		}
@@ -209,18 +209,18 @@ func (o *oracle) result(t *turn, want *oracleExec, e *state.Execution) error {
 	}
 	got := resultText(e.Result)
 	if got == want.result {
-		return o.followed(want, e)
+		return o.checkSuccessor(want, e)
 	}
 	switch {
 	case want.result != "":
 		return fmt.Errorf("result is %s, want %s for ever", got, want.result)
-	case want.session == "" && got == "abandoned" && o.homeless(want):
-		want.result, want.perished = got, true
-		return o.followed(want, e)
+	case want.session == "" && got == "abandoned" && o.callerNodeGone(want):
+		want.result, want.wasLost = got, true
+		return o.checkSuccessor(want, e)
 	case want.doomed && got == "cancelled":
-	case want.forsaken && !want.doomed && (got == "abandoned" || want.durable && strings.HasPrefix(got, gaveUp)):
+	case want.sessionLost && !want.doomed && (got == "abandoned" || want.durable && strings.HasPrefix(got, gaveUp)):
 	default:
-		return fmt.Errorf("result is %s, which nobody reported (doomed %v, forsaken %v)", got, want.doomed, want.forsaken)
+		return fmt.Errorf("result is %s, which nobody reported (doomed %v, forsaken %v)", got, want.doomed, want.sessionLost)
 	}
 	if !hasEvent(t.out, scheduler.EventFinished, "", e.ID()) {
 		return errors.New("has ended and nobody is told")
@@ -229,23 +229,23 @@ func (o *oracle) result(t *turn, want *oracleExec, e *state.Execution) error {
 		return errors.New("has ended and its process lives on")
 	}
 	want.result = got
-	switch resumed := o.loses(want, e.Result, t.now); {
+	switch resumed := o.recordLoss(want, e.Result, t.now); {
 	case strings.HasPrefix(got, gaveUp) != strings.HasPrefix(want.result, gaveUp):
 		return fmt.Errorf("result is %s after %d losses without progress", got, want.losses)
 	case !resumed:
 		o.fails(want, e.Result, t.now)
 	}
-	return o.followed(want, e)
+	return o.checkSuccessor(want, e)
 }
 
-// followed: a failure names the attempt that follows it, if one does.
-func (o *oracle) followed(want *oracleExec, e *state.Execution) error {
+// checkSuccessor checks that a failure names the attempt that follows it, if any.
+func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 	next := 0
 	if want.retry != nil {
 		id, _ := state.ParseExecutionID(want.retry.id)
 		next = id.Attempt
 	}
-	if want.long && want.forsaken && next != 0 {
+	if want.long && want.sessionLost && next != 0 {
 		return fmt.Errorf("had a long lease although attempt %d follows its loss", next)
 	}
 	if e.Result.Retry != next {
@@ -254,10 +254,10 @@ func (o *oracle) followed(want *oracleExec, e *state.Execution) error {
 	return nil
 }
 
-// placement checks what Step gave away, and what it did not.
+// placement checks which executions Step assigned, and which it did not.
 func (o *oracle) placement(t *turn, v *state.View) error {
 	given := map[string]int{}
-	newRuns := map[string][]*state.Execution{} // that were begun although they had not waited for long
+	newRuns := map[string][]*state.Execution{} // runs that started without a long wait
 	for _, ev := range t.out.Events {
 		if ev.Kind == scheduler.EventAssigned {
 			given[ev.Session]++
@@ -275,20 +275,20 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 		if s == nil || s.State != state.SessionOpen {
 			continue
 		}
-		if tally, n := v.Tally(id), o.given(id)-o.sessions[id].base; n > 0 && (tally == nil || tally.Executions != n) || n == 0 && tally != nil {
+		if tally, n := v.Tally(id), o.assignedCount(id)-o.sessions[id].base; n > 0 && (tally == nil || tally.Executions != n) || n == 0 && tally != nil {
 			return fmt.Errorf("session %s was given %d executions, its tally is %+v", id, n, tally)
 		}
 		if given[id] > 0 && soft.Running+given[id] > s.Slots {
 			return fmt.Errorf("session %s has %d slots, %d running and was given %d", id, s.Slots, soft.Running, given[id])
 		}
-		if t.out.More || o.rooms[s.Workspace].state != state.WorkspaceActive {
+		if t.out.More || o.workspaces[s.Workspace].state != state.WorkspaceActive {
 			continue
 		}
 		for e := range v.Unfinished(s.Workspace) {
 			if !e.Queued() || !soft.Serves[e.Class().Untagged()] || o.execs[e.ID().String()].doomed {
 				continue
 			}
-			if o.mayLive(t, v, e) != nil || !o.suits(id, o.execs[e.ID().String()]) || o.held(t, v, e) || !spare(v, s, e) {
+			if o.mayLive(t, v, e) != nil || !o.suits(id, o.execs[e.ID().String()]) || o.held(t, v, e) || !hasCapacity(v, s, e) {
 				continue
 			}
 			if soft.Running+given[id] < s.Slots {
@@ -304,8 +304,8 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 	return nil
 }
 
-// given counts what a session was ever given.
-func (o *oracle) given(session string) (n int) {
+// assignedCount returns the number of executions ever assigned to a session.
+func (o *oracle) assignedCount(session string) (n int) {
 	for _, e := range o.execs {
 		if e.session == session {
 			n++
@@ -314,7 +314,7 @@ func (o *oracle) given(session string) (n int) {
 	return n
 }
 
-// final checks what must be so when everything has come to rest.
+// final checks the invariants that must hold once the simulation has settled.
 func (o *oracle) final(v *state.View) error {
 	for r := range v.Rows() {
 		if tally, ok := r.(*state.Tally); ok && v.Session(tally.Session) == nil {
@@ -338,7 +338,7 @@ func (o *oracle) final(v *state.View) error {
 	for c := range v.Classes() {
 		return fmt.Errorf("something is queued in %v", c)
 	}
-	for _, id := range o.roomIDs() {
+	for _, id := range o.workspaceIDs() {
 		for w := range v.Workflows(id) {
 			if !o.live(id) {
 				return fmt.Errorf("%s/%s is registered in an archived workspace", w.Module, w.Name)

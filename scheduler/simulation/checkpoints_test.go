@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// saves has the execution write checkpoints, now and then; false when it does something else.
-func (b *simExecution) saves() bool {
+// maybeSaveCheckpoints occasionally writes checkpoints, and reports whether it did.
+func (b *simExecution) maybeSaveCheckpoints() bool {
 	if b.saver.IntN(10) > 0 {
 		return false
 	}
@@ -30,15 +30,15 @@ func (b *simExecution) saves() bool {
 	return true
 }
 
-// saved books checkpoints that were written.
+// saved records written checkpoints.
 func (o *oracle) saved(r *scheduler.SaveCheckpoints, reply scheduler.Reply) error {
-	e, code := o.speaks(r.Session, r.Execution)
+	e, code := o.authorize(r.Session, r.Execution)
 	if err := refusedAs(reply, code); err != nil || code != "" || len(r.Writes) == 0 {
 		return err
 	}
 	key := step(e.id) + " " + e.workspace
 	if o.checkpoints[key] == nil {
-		o.checkpoints[key] = maps.Clone(o.found(e))
+		o.checkpoints[key] = maps.Clone(o.initialCheckpoints(e))
 	}
 	if o.checkpoints[key] == nil {
 		o.checkpoints[key] = map[string]string{}
@@ -52,10 +52,10 @@ func (o *oracle) saved(r *scheduler.SaveCheckpoints, reply scheduler.Reply) erro
 	return nil
 }
 
-// found are the checkpoints with which an execution begins: those of the nearest workspace in which
-// there are any.
-func (o *oracle) found(e *oracleExec) map[string]string {
-	for w := e.workspace; w != ""; w = o.rooms[w].base {
+// initialCheckpoints returns the checkpoints with which an execution starts: those of the nearest
+// workspace that has any.
+func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
+	for w := e.workspace; w != ""; w = o.workspaces[w].base {
 		if known := o.checkpoints[step(e.id)+" "+w]; known != nil {
 			return known
 		}
@@ -63,21 +63,21 @@ func (o *oracle) found(e *oracleExec) map[string]string {
 	return nil
 }
 
-// inherit gives a new step of a durable run the checkpoints of the latest equal call that has
-// failed, if it has got any.
+// inherit copies the checkpoints of the latest equal call that failed to a new step of a durable
+// run, if the step has received any.
 func (o *oracle) inherit(v *state.View, e *oracleExec, row *state.Execution) {
-	if row.MemoKey == "" || o.found(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
+	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
 		return
 	}
 	for before := range v.RunExecutions(row.Run, 0) {
-		if known := o.execs[before.ID().String()]; before.Step < row.Step && before.MemoKey == row.MemoKey && before.Result != nil && known != nil && o.found(known) != nil {
-			o.checkpoints[step(e.id)+" "+e.workspace] = maps.Clone(o.found(known))
+		if known := o.execs[before.ID().String()]; before.Step < row.Step && before.MemoKey == row.MemoKey && before.Result != nil && known != nil && o.initialCheckpoints(known) != nil {
+			o.checkpoints[step(e.id)+" "+e.workspace] = maps.Clone(o.initialCheckpoints(known))
 		}
 	}
 }
 
-// compareCheckpoints holds that every execution which has not begun finds the last word of those
-// before it.
+// compareCheckpoints checks that every execution that has not started sees the last checkpoints
+// written by its predecessors.
 func (o *oracle) compareCheckpoints(v *state.View) error {
 	for _, id := range o.order {
 		e := o.execs[id]
@@ -93,7 +93,7 @@ func (o *oracle) compareCheckpoints(v *state.View) error {
 		for _, c := range scheduler.Checkpoints(v, row) {
 			got = append(got, c.Name+"="+string(c.Value.Data))
 		}
-		known := o.found(e)
+		known := o.initialCheckpoints(e)
 		for _, name := range slices.Sorted(maps.Keys(known)) {
 			if known[name] != "" {
 				want = append(want, name+"="+known[name])

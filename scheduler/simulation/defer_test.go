@@ -10,10 +10,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// someParams selects arguments: none, so that all calls of a target are alike, or all.
-func someParams(rng *rand.Rand) *scheduler.Params { return &scheduler.Params{All: rng.IntN(4) == 0} }
+// randomParams selects either no arguments, so that all calls of a target are equal, or all of
+// them.
+func randomParams(rng *rand.Rand) *scheduler.Params { return &scheduler.Params{All: rng.IntN(4) == 0} }
 
-// after is what a call of the time shows, 0 for at once.
+// after returns the earliest start time of a call made at now, or 0 for immediately.
 func after(now, delay int64) int64 {
 	if delay == 0 {
 		return 0
@@ -21,8 +22,8 @@ func after(now, delay int64) int64 {
 	return now + delay
 }
 
-// laterOf says what a call has in common with those of which only the last is made, "" for nothing.
-func laterOf(module, target string, p *scheduler.Params, arguments []state.Value) string {
+// deferKeyOf returns the key shared by calls of which only the last runs, or "" for none.
+func deferKeyOf(module, target string, p *scheduler.Params, arguments []state.Value) string {
 	if p == nil {
 		return ""
 	}
@@ -35,13 +36,13 @@ func laterOf(module, target string, p *scheduler.Params, arguments []state.Value
 	return strings.Join(parts, " ")
 }
 
-// collapse leaves the last of the calls that have something in common and did not start.
+// collapse keeps only the last of the unstarted calls that share a defer key.
 func (o *oracle) collapse(e *oracleExec) {
 	var same []*oracleExec
 	last := e
 	for _, id := range o.order {
 		x := o.execs[id]
-		if e.later == "" || x.later != e.later || x.workspace != e.workspace || x.session != "" || x.result != "" || x.doomed {
+		if e.deferKey == "" || x.deferKey != e.deferKey || x.workspace != e.workspace || x.session != "" || x.result != "" || x.doomed {
 			continue
 		}
 		same = append(same, x)
@@ -50,15 +51,15 @@ func (o *oracle) collapse(e *oracleExec) {
 		}
 	}
 	for _, x := range same {
-		if x != last && (!o.waited() || o.deferredTo(x, last)) {
+		if x != last && (!o.anyWaiting() || o.deferredTo(x, last)) {
 			x.link, x.result = last, "deferred "+last.id
 		}
 	}
 }
 
-// waited reports whether anything waits: then an earlier call may stay, because a later one waits
-// for it.
-func (o *oracle) waited() bool {
+// anyWaiting reports whether any execution is waiting. If so, an earlier call may be kept because a
+// later one waits for it.
+func (o *oracle) anyWaiting() bool {
 	for _, e := range o.execs {
 		if e.waiting {
 			return true

@@ -8,10 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// gaveUp begins the result of a durable execution that was lost too often.
+// gaveUp is the prefix of the result of a durable execution that was lost too often.
 const gaveUp = "error lost 3 times in a row without completing another step"
 
-// durableCall is what equal calls have in common.
+// durableCall returns the key that equal calls share.
 func durableCall(r *scheduler.SubmitStep) string {
 	parts := []string{r.Module, r.Target}
 	for _, a := range r.Arguments {
@@ -20,12 +20,12 @@ func durableCall(r *scheduler.SubmitStep) string {
 	return strings.Join(parts, " ")
 }
 
-// vanish has the process of an execution end without a word.
+// vanish ends an execution's process without a result of its own.
 func (b *simExecution) vanish() {
 	b.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "EOF " + b.id, Vanished: true}})
 }
 
-// count says how many equal calls the execution has made before, as agents do.
+// count sets the number of equal calls that the execution has already made, as agents do.
 func (b *simExecution) count(r *scheduler.SubmitStep) {
 	if b.equal == nil {
 		b.equal = map[string]int{}
@@ -34,14 +34,14 @@ func (b *simExecution) count(r *scheduler.SubmitStep) {
 	b.equal[durableCall(r)]++
 }
 
-// loses books what follows when a durable execution was lost with its process or node: the next
-// attempt at once, or, after the third loss in a row in which no step was completed, an error. It
-// tells whether it is resumed.
-func (o *oracle) loses(e *oracleExec, r *state.Result, now int64) bool {
+// recordLoss records what follows when a durable execution is lost with its process or node: an
+// immediate new attempt or, after the third consecutive loss with no step completed, an error. It
+// reports whether the execution is resumed.
+func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	vanished := r.Type == state.ResultError && r.Error.Vanished
-	e.perished = r.Lost()
-	said := strings.HasPrefix(resultText(r), gaveUp) // by the sweep of its session, which had the loss before it
-	if !e.durable || !o.live(e.workspace) || !vanished && !said && r.Type != state.ResultAbandoned {
+	e.wasLost = r.Lost()
+	reportedGaveUp := strings.HasPrefix(resultText(r), gaveUp) // by the sweep of its session, which processed the loss
+	if !e.durable || !o.live(e.workspace) || !vanished && !reportedGaveUp && r.Type != state.ResultAbandoned {
 		return false
 	}
 	if e.losses++; o.progress(e) {
@@ -51,27 +51,27 @@ func (o *oracle) loses(e *oracleExec, r *state.Result, now int64) bool {
 		if e.result = gaveUp + ", the last time: " + r.Reason; vanished {
 			e.result += r.Error.Message
 		}
-		if said {
+		if reportedGaveUp {
 			e.result = resultText(r)
 		}
 		return false
 	}
-	if said {
-		e.result = "abandoned" // it should be
+	if reportedGaveUp {
+		e.result = "abandoned" // the expected result
 	}
-	next := o.again(e, e.workspace, now, now)
+	next := o.addAttempt(e, e.workspace, now, now)
 	next.before, next.losses, next.lap, e.retry, next.latest = e, e.losses, e.lap, next, now
-	e.resumed, next.later, next.replays = true, "", e
+	e.resumed, next.deferKey, next.replays = true, "", e
 	o.collapse(next)
 	return true
 }
 
-// progress reports whether a step that the execution called, or was given, came to a value while it
-// was there.
+// progress reports whether a step that the execution called or reused produced a value during the
+// execution's lifetime.
 func (o *oracle) progress(e *oracleExec) bool {
 	came := func(id string) bool {
 		last, result := o.outcome(id)
-		return strings.HasPrefix(result, "value") && o.execs[last].ended >= e.made
+		return strings.HasPrefix(result, "value") && o.execs[last].ended >= e.createdAt
 	}
 	for _, c := range e.children {
 		if attempt(c.id) == 1 && came(c.id) {
@@ -86,7 +86,7 @@ func (o *oracle) progress(e *oracleExec) bool {
 	return false
 }
 
-// first is the attempt from which an execution follows.
+// first returns the first attempt in the chain that leads to an execution.
 func (o *oracle) first(id string) string {
 	e := o.execs[id]
 	for e.before != nil {

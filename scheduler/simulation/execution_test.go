@@ -8,29 +8,31 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simExecution is user code: it calls, waits, cancels, raises or returns as its argument says.
+// simExecution simulates user code: it calls, waits, cancels, raises or returns, as its argument
+// specifies.
 type simExecution struct {
 	*simAgent
 	id    string
 	depth byte
-	// recurrent: the step runs again when it gives null.
+	// recurrent means that the step runs again when it returns null.
 	recurrent bool
-	// durable: it is resumed when it vanishes; placed: its calls are known by their place.
+	// durable means that it is resumed after it vanishes; placed, that its calls are identified by
+	// position.
 	durable, placed bool
 	rng             *rand.Rand
 	left            int // calls still to make
 	number          int64
 	children        []string
-	equal           map[string]int                   // calls made so far, by what they have in common
-	calls           map[string]*scheduler.SubmitStep // by the child that was answered
+	equal           map[string]int                   // number of calls made so far, by key
+	calls           map[string]*scheduler.SubmitStep // by the child ID in the reply
 	wait            string                           // the child that it waits for
 	blocked         bool
 	asking          bool
 	request         scheduler.Request
 	answered        func(scheduler.Reply)
 	asker           asker
-	keeper          keeper
-	saver           *rand.Rand // of its checkpoints
+	assetUser       assetUser
+	saver           *rand.Rand // random source for checkpoints
 }
 
 func newSimExecution(a *simAgent, id string) *simExecution {
@@ -39,16 +41,16 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	arguments := step.Arguments[0].Data
 	b := &simExecution{simAgent: a, id: id, calls: map[string]*scheduler.SubmitStep{}, depth: arguments[0], rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2+e.Attempt)))}
 	b.recurrent, b.durable, b.placed = step.Recurrent, step.Durable, a.view().Run(e.Run).Durable
-	b.keeper = keeper{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), left: 2}
+	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), left: 2}
 	b.saver = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
 	b.asker = asker{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), left: 2}
-	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history has to come to an end
+	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history must terminate
 		b.left = b.rng.IntN(3) + int(b.depth/3)
 	}
 	return b
 }
 
-// run goes on until the execution waits for something or has ended.
+// run continues until the execution blocks or ends.
 func (b *simExecution) run() {
 	for b.bodies[b.id] == b && !b.asking {
 		switch {
@@ -59,22 +61,22 @@ func (b *simExecution) run() {
 				b.answered(r)
 			})
 		case b.wait != "":
-			if !b.look() {
+			if !b.pollOutcome() {
 				return
 			}
 		case b.asker.wait != "":
-			if !b.lookInput() {
+			if !b.pollInput() {
 				return
 			}
-		case b.saves():
-		case b.keeps():
-		case !b.asks():
+		case b.maybeSaveCheckpoints():
+		case b.maybeUseAssets():
+		case !b.maybeUseInputs():
 			b.next()
 		}
 	}
 }
 
-// next chooses what the execution does now.
+// next chooses the execution's next action.
 func (b *simExecution) next() {
 	n := b.rng.IntN(100)
 	switch {
@@ -88,7 +90,7 @@ func (b *simExecution) next() {
 	case len(b.children) > 0 && n < 80:
 		child := b.children[b.rng.IntN(len(b.children))]
 		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{child, "Rnone:1:1"}}
-		if b.rng.IntN(4) == 0 { // or any other one, of whatever project
+		if b.rng.IntN(4) == 0 { // or any other execution, in any project
 			b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
 		}
 		b.answered = b.orDie
@@ -115,7 +117,7 @@ func (b *simExecution) next() {
 			value.References = refer(b.someChildren()).References
 		}
 		if string(data) != "null" {
-			value.References = append(value.References, b.keeper.some()...)
+			value.References = append(value.References, b.assetUser.randomRefs()...)
 		}
 		b.end(state.Result{Type: state.ResultValue, Value: value})
 	}
@@ -128,13 +130,13 @@ func (b *simExecution) call() {
 		Arguments: []state.Value{program(b.depth-1, b.rng.Uint64())}, Options: state.Options{Requires: drawRequires(b.rng)}}
 	r.Recurrent, r.Durable, r.Once = b.rng.IntN(5) == 0, b.rng.IntN(3) == 0, b.rng.IntN(4) == 0
 	if b.rng.IntN(4) > 0 {
-		share(r, b.depth-1, b.rng)
+		randomizeMemo(r, b.depth-1, b.rng)
 	}
 	if len(b.children) > 0 && b.rng.IntN(3) == 0 {
-		b.awaiting(r)
+		b.addHandleArgument(r)
 	}
 	if b.depth > 1 && !b.calm && b.rng.IntN(6) == 0 {
-		b.conspire(r)
+		b.raceWithUser(r)
 	}
 	if b.rng.IntN(6) == 0 {
 		r.Delay = int64(b.rng.IntN(200))
@@ -143,10 +145,10 @@ func (b *simExecution) call() {
 		r.Retries = b.retries()
 	}
 	if b.rng.IntN(3) == 0 {
-		r.Cache = someCache(b.rng)
+		r.Cache = randomCache(b.rng)
 	}
 	if b.rng.IntN(3) == 0 {
-		r.Defer = someParams(b.rng)
+		r.Defer = randomParams(b.rng)
 	}
 	if b.placed && b.rng.IntN(2) == 0 { // one of few calls
 		r.Type, r.Module, r.Target, r.Memo = state.TypeTask, "m", "a", nil
@@ -162,15 +164,16 @@ func (b *simExecution) call() {
 	}
 }
 
-// orDie: a refusal means that the execution is over for the mesh; the agent kills it.
+// orDie handles a reply. A refusal means that the mesh considers the execution finished, so the
+// agent kills it.
 func (b *simExecution) orDie(r scheduler.Reply) {
 	if r.Err != nil {
 		delete(b.bodies, b.id)
 	}
 }
 
-// look reads the outcome of what the execution waits for; false while there is none.
-func (b *simExecution) look() bool {
+// pollOutcome reads the outcome of the awaited execution, and reports whether there is one.
+func (b *simExecution) pollOutcome() bool {
 	id, _ := state.ParseExecutionID(b.wait)
 	r := scheduler.Outcome(b.view(), id)
 	b.blocked = r == nil
@@ -185,7 +188,7 @@ func (b *simExecution) look() bool {
 		b.failf("%s waited for %s and was given the value of %s", b.id, b.wait, r.Value.Data)
 	}
 	if r.Type.Failed() && !b.calm && b.rng.IntN(3) == 0 {
-		b.send(b.calls[b.wait], nil) // a copy that was long on its way: it must not be another call
+		b.send(b.calls[b.wait], nil) // a long-delayed duplicate must not create another call
 	}
 	b.wait = ""
 	return true

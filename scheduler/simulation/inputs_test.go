@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// asker is what an execution makes of inputs. Its choices are its own, so that executions which ask
-// nothing are as they would be.
+// asker is an execution's state for inputs. It has its own random source, so that executions that
+// ask nothing are unaffected.
 type asker struct {
 	rng    *rand.Rand
 	left   int // questions still to ask
@@ -20,9 +20,8 @@ type asker struct {
 	wait   string // the input that it waits for
 }
 
-// asks has the execution do something about inputs, now and then; false when it does something
-// else.
-func (b *simExecution) asks() bool {
+// maybeUseInputs occasionally performs an input operation, and reports whether it did.
+func (b *simExecution) maybeUseInputs() bool {
 	a := &b.asker
 	n := a.rng.IntN(100)
 	switch {
@@ -32,7 +31,7 @@ func (b *simExecution) asks() bool {
 	case len(a.inputs) > 0 && n < 30:
 		a.wait = a.inputs[a.rng.IntN(len(a.inputs))]
 	case len(a.inputs) > 0 && n < 33 && !b.calm:
-		any := slices.Sorted(maps.Keys(b.oracle.inputs)) // of whatever run and project
+		any := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
 		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", any[a.rng.IntN(len(any))]}}
 		b.answered = b.orDie
 	default:
@@ -57,9 +56,9 @@ func (b *simExecution) question() {
 	}
 }
 
-// lookInput reads the response that the execution waits for; false while there is none. Like a
-// leader it has the wait noted.
-func (b *simExecution) lookInput() bool {
+// pollInput reads the response that the execution waits for, and reports whether there is one. Like
+// a leader, it records the wait.
+func (b *simExecution) pollInput() bool {
 	id, _ := state.ParseInputID(b.asker.wait)
 	in := b.view().Input(id)
 	b.blocked = in.Response == nil
@@ -76,7 +75,7 @@ func (b *simExecution) lookInput() bool {
 	return true
 }
 
-// simPerson answers what is asked, and what is answered already.
+// simPerson answers inputs, including those that are already answered.
 type simPerson struct {
 	*sim
 	rng     *rand.Rand
@@ -88,7 +87,7 @@ func newSimPerson(s *sim, seed uint64) *simPerson {
 	return &simPerson{sim: s, rng: rand.New(rand.NewPCG(seed, 3))}
 }
 
-// actors lets everybody do something.
+// actors lets every actor take a turn.
 func (s *sim) actors() {
 	for _, u := range s.users {
 		u.act()
@@ -155,9 +154,9 @@ func (p *simPerson) act() {
 	p.send(p.request, func(scheduler.Reply) { p.waiting, p.request = false, nil })
 }
 
-// pending is an input that an execution waits for, as people see it; "" when there is none.
+// pending returns an awaited input, as users see it, or "" if there is none.
 func (p *simPerson) pending() string {
-	for _, room := range p.oracle.roomIDs() {
+	for _, room := range p.oracle.workspaceIDs() {
 		for in := range p.view().OpenInputs(room) {
 			if scheduler.Awaited(p.view(), in.ID()) {
 				return in.ID().String()
@@ -167,13 +166,13 @@ func (p *simPerson) pending() string {
 	return ""
 }
 
-// oracleInput is an input in the books.
+// oracleInput is the oracle's model of an input.
 type oracleInput struct {
 	run, workspace string
 	key, template  string
 	response       string // "" while it is open
-	request        string // that ended it
-	told           bool   // the execution that waits for it was told
+	request        string // the request that ended it
+	notified       bool   // the waiting execution was notified
 	awaits         map[string]bool
 }
 
@@ -188,7 +187,7 @@ func responseText(in *state.Input) string {
 }
 
 func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) error {
-	by, code := o.speaks(r.Session, r.Execution)
+	by, code := o.authorize(r.Session, r.Execution)
 	if by != nil && by.asked[r.Number] != "" {
 		if reply.Err != nil || reply.Answer.InputID != by.asked[r.Number] {
 			return fmt.Errorf("the same request made or found %s before", by.asked[r.Number])
@@ -200,7 +199,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	}
 	run := runOf(by.id)
 	found := ""
-	for w := by.workspace; r.Key != "" && w != "" && found == ""; w = o.rooms[w].base {
+	for w := by.workspace; r.Key != "" && w != "" && found == ""; w = o.workspaces[w].base {
 		for id, in := range o.inputs {
 			if in.run == run && in.workspace == w && in.key == r.Key {
 				found = id
@@ -233,7 +232,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	return nil
 }
 
-// responded follows an answer or a dismissal.
+// responded records an answer or a dismissal.
 func (o *oracle) responded(input, request, response string, reply scheduler.Reply, now int64) error {
 	in := o.inputs[input]
 	switch {
@@ -250,30 +249,31 @@ func (o *oracle) responded(input, request, response string, reply scheduler.Repl
 	return refusedAs(reply, "")
 }
 
-// awaits follows what an execution waits for.
+// awaits records what an execution waits for.
 func (o *oracle) awaits(r *scheduler.AddDependency, reply scheduler.Reply) error {
-	by, code := o.speaks(r.Session, r.Execution)
+	by, code := o.authorize(r.Session, r.Execution)
 	if err := refusedAs(reply, code); err != nil || code != "" {
 		return err
 	}
 	for _, on := range r.On {
-		if in := o.inputs[on]; in != nil && o.rooms[in.workspace].project == o.rooms[by.workspace].project {
+		if in := o.inputs[on]; in != nil && o.workspaces[in.workspace].project == o.workspaces[by.workspace].project {
 			in.awaits[by.id] = true
 		}
 	}
 	return nil
 }
 
-// cancelInput follows an execution that takes a question back; false when the handle is none.
+// cancelInput records that an execution withdraws a question. It returns false if handle is not an
+// input.
 func (o *oracle) cancelInput(by *oracleExec, handle string) bool {
 	in := o.inputs[handle]
-	if in != nil && in.response == "" && o.rooms[in.workspace].project == o.rooms[by.workspace].project {
+	if in != nil && in.response == "" && o.workspaces[in.workspace].project == o.workspaces[by.workspace].project {
 		in.response = "cancelled"
 	}
 	return in != nil
 }
 
-// compareInputs holds the inputs against the books.
+// compareInputs checks the inputs against the oracle's model.
 func (o *oracle) compareInputs(t *turn, v *state.View) error {
 	counts := map[string]int{}
 	for id, want := range o.inputs {
@@ -283,8 +283,8 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 		if in == nil || in.Workspace != want.workspace || in.Key != want.key || in.Template != want.template || responseText(in) != want.response {
 			return fmt.Errorf("input %s is %+v, want %+v", id, in, want)
 		}
-		if want.response != "" && !want.told {
-			if want.told = slices.Contains(t.out.Events, scheduler.Event{Kind: scheduler.EventResponded, Input: parsed}); !want.told {
+		if want.response != "" && !want.notified {
+			if want.notified = slices.Contains(t.out.Events, scheduler.Event{Kind: scheduler.EventResponded, Input: parsed}); !want.notified {
 				return fmt.Errorf("input %s has its response and nobody is told", id)
 			}
 		}
@@ -300,7 +300,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			return fmt.Errorf("input %s counts as awaited: %v, want %v, asked for by %v", id, got, awaited, want.awaits)
 		}
 	}
-	for _, room := range o.roomIDs() {
+	for _, room := range o.workspaceIDs() {
 		for in := range v.OpenInputs(room) {
 			if want := o.inputs[in.ID().String()]; want == nil || want.response != "" || want.workspace != room {
 				return fmt.Errorf("input %s is listed as open in workspace %s, want %+v", in.ID(), room, want)

@@ -10,13 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simLeases has agents ask for longer leases, go out of contact until their short leases have run
-// out, and come back.
+// simLeases makes agents request longer leases, become unreachable until their short leases expire,
+// and reconnect.
 type simLeases struct {
 	*sim
 	rng *rand.Rand
-	// silent is, by session, for how long nothing was heard of it; ending counts the leases of it
-	// that the leader is ending, until when the agent is not let in.
+	// silent is the time since the last contact, by session. ending counts the session's leases
+	// that the leader is ending; until it is done, the agent may not reconnect.
 	silent map[string]int64
 	ending map[string]int
 }
@@ -43,8 +43,8 @@ func (l *simLeases) act() {
 	}
 }
 
-// fallSilent cuts an agent off for as long as a short lease: its fence kills what has no longer
-// one, and the leader gives up some.
+// fallSilent disconnects an agent for the duration of a short lease. Its fence kills the executions
+// that have no longer lease, and the leader abandons some.
 func (l *simLeases) fallSilent(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
@@ -56,44 +56,46 @@ func (l *simLeases) fallSilent(a *simAgent) {
 		}
 	}
 	session := a.session
-	l.inbox = append(l.inbox, mail{&scheduler.NoteContact{Session: session, Silent: scheduler.ShortLease}, nil})
+	l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: session, Silent: scheduler.ShortLease}, nil})
 	for e := range l.view().Leased(session) {
 		if e.Lease <= 0 && l.rng.IntN(4) > 0 {
 			l.ending[session]++
-			l.inbox = append(l.inbox, mail{&scheduler.EndLease{Session: session, Execution: e.ID().String(), Reason: "silence"},
+			l.inbox = append(l.inbox, pendingRequest{&scheduler.EndLease{Session: session, Execution: e.ID().String(), Reason: "silence"},
 				func(scheduler.Reply) { l.ending[session]-- }})
 		}
 	}
 }
 
-// changed: the next leader counts silence anew, and gives up nothing that the last one was about
-// to.
-func (l *simLeases) changed() {
+// leaderChanged resets the state: a new leader restarts the silence timers, and abandons nothing
+// that the previous leader was about to.
+func (l *simLeases) leaderChanged() {
 	clear(l.silent)
 	clear(l.ending)
 }
 
-// back lets a session in again, unless leases of it are being ended.
-func (l *simLeases) back(a *simAgent) bool {
+// readmit lets a session reconnect, unless some of its leases are being ended.
+func (l *simLeases) readmit(a *simAgent) bool {
 	if l.ending[a.session] > 0 {
 		return false
 	}
 	if l.silent[a.session] > 0 {
-		l.inbox = append(l.inbox, mail{&scheduler.NoteContact{Session: a.session}, nil})
+		l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: a.session}, nil})
 		delete(l.silent, a.session)
 	}
 	return true
 }
 
-// over: the agent has seen the end of an execution whose result is known to the leader.
-func (a *simAgent) over(id string) {
+// releaseLease is called when the agent sees the end of an execution whose result the leader
+// already has.
+func (a *simAgent) releaseLease(id string) {
 	if e := execution(a.view(), id); e != nil && e.Lease > 0 && e.Result != nil && e.Session == a.session {
-		a.inbox = append(a.inbox, mail{&scheduler.EndLease{Session: a.session, Execution: id}, nil})
+		a.inbox = append(a.inbox, pendingRequest{&scheduler.EndLease{Session: a.session, Execution: id}, nil})
 	}
 }
 
-// overlaps fails if an earlier attempt of a step is alive on an agent whose session is not lost.
-func (s *sim) overlaps(id string) {
+// checkNoOverlap fails if an earlier attempt of a step is alive on an agent whose session is not
+// lost.
+func (s *sim) checkNoOverlap(id string) {
 	e := execution(s.view(), id)
 	for _, a := range s.agents {
 		for other := range a.bodies {
@@ -106,24 +108,24 @@ func (s *sim) overlaps(id string) {
 	}
 }
 
-// abandons books the end of a lease.
+// abandons records the end of a lease.
 func (o *oracle) abandons(e *oracleExec, reason string, now int64) {
 	if e.doomed {
 		e.result = "cancelled"
 		return
 	}
 	result := &state.Result{Type: state.ResultAbandoned, Reason: reason}
-	e.result, e.ended, e.forsaken = resultText(result), now, true
-	if !o.loses(e, result, now) {
+	e.result, e.ended, e.sessionLost = resultText(result), now, true
+	if !o.recordLoss(e, result, now) {
 		o.fails(e, result, now)
 	}
 }
 
-// leased follows what is asked about leases.
-func (o *oracle) leased(r scheduler.Request, reply scheduler.Reply, now int64) (ours bool, err error) {
+// checkLeaseReply checks and records requests about leases.
+func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now int64) (ours bool, err error) {
 	switch r := r.(type) {
 	case *scheduler.ExtendLease:
-		e, code := o.speaks(r.Session, r.Execution)
+		e, code := o.authorize(r.Session, r.Execution)
 		if err := refusedAs(reply, code); err != nil || code != "" {
 			return true, err
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simKey is a limit for each value of the second argument, of which there are few.
+// simKey returns a limit keyed by the second argument, which has few distinct values.
 func simKey(limit int) state.DeclaredLimit {
 	return state.DeclaredLimit{Name: "key:{k}", Most: limit, Params: []state.LimitParam{{Index: 1, Default: "0"}}}
 }
@@ -21,11 +21,11 @@ type simLimiter struct {
 }
 
 func (l *simLimiter) act() {
-	for _, id := range l.oracle.roomIDs() {
+	for _, id := range l.oracle.workspaceIDs() {
 		switch {
 		case !l.oracle.live(id):
 		case l.calm:
-			// Calls that need what their callers hold would wait forever.
+			// Calls that need a limit held by their callers would wait forever.
 			if set := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (set == nil || set.Most < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
 			} else if len(l.inbox) == 0 && (set.Rate == nil || set.Rate.Count < 1000) {
@@ -42,13 +42,13 @@ func (l *simLimiter) act() {
 			if l.rng.IntN(2) == 0 {
 				change.Rate = &state.Rate{Count: 1 + l.rng.IntN(5), Period: simPeriod}
 			}
-			l.inbox = append(l.inbox, mail{change, nil})
+			l.inbox = append(l.inbox, pendingRequest{change, nil})
 		}
 	}
 }
 
-// namesOf says which names an execution needs, as simTargets declare them.
-func namesOf(v *state.View, e *state.Execution) (names []string) {
+// limitNamesOf returns the names of the limits that an execution needs, as declared in simTargets.
+func limitNamesOf(v *state.View, e *state.Execution) (names []string) {
 	if e.Type != state.TypeTask {
 		return nil
 	}
@@ -64,8 +64,8 @@ func namesOf(v *state.View, e *state.Execution) (names []string) {
 	return append(names, key)
 }
 
-// mostOf is how many executions that need a name may run at once.
-func mostOf(v *state.View, workspace, name string) int {
+// maxConcurrent returns how many executions that need the named limit may run at once.
+func maxConcurrent(v *state.View, workspace, name string) int {
 	for _, set := range []string{name, "{any}"} {
 		if l := v.Limit(workspace, set); l != nil && l.Most != state.MostNotSet {
 			return l.Most
@@ -84,12 +84,12 @@ func mostOf(v *state.View, workspace, name string) int {
 	return limit
 }
 
-// running are the executions of a workspace that need a name and may be alive: those that were
-// given away and have no result, and those whose processes live on some agent.
+// running returns the executions of a workspace that need the named limit and may be alive: those
+// that are assigned and have no result, and those with a live process on some agent.
 func (s *sim) running(v *state.View, workspace, name string) (ids map[string]bool) {
 	ids = map[string]bool{}
 	add := func(e *state.Execution) {
-		for _, n := range namesOf(v, e) {
+		for _, n := range limitNamesOf(v, e) {
 			if n == name && e.Workspace == workspace {
 				ids[e.ID().String()] = true
 			}
@@ -113,16 +113,16 @@ func (s *sim) running(v *state.View, workspace, name string) (ids map[string]boo
 	return ids
 }
 
-// limits fails if something was given away that needs a name of which too many run.
-func (s *sim) limits(t *turn) {
+// checkLimits fails if an assignment exceeded a limit.
+func (s *sim) checkLimits(t *turn) {
 	v := s.view()
 	for _, ev := range t.out.Events {
 		if ev.Kind != scheduler.EventAssigned {
 			continue
 		}
 		e := v.Execution(ev.Execution)
-		for _, name := range namesOf(v, e) {
-			if all, limit := s.running(v, e.Workspace, name), mostOf(v, e.Workspace, name); name != "" && len(all) > limit {
+		for _, name := range limitNamesOf(v, e) {
+			if all, limit := s.running(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(all) > limit {
 				s.failf("%s was given away, and now %v run that need %s: more than %d", ev.Execution, all, name, limit)
 			}
 			rate := rateOf(v, e.Workspace, name)
@@ -136,12 +136,12 @@ func (s *sim) limits(t *turn) {
 	}
 }
 
-// simPeriod is that of all rates, simRate the one that a target declares.
+// simPeriod is the period of all rates; simRate is the rate that a target declares.
 const simPeriod = 1000
 
 var simRate = &state.Rate{Count: 3, Period: simPeriod}
 
-// simRates are the times at which executions that need a name have started while it had a rate.
+// simRates holds the start times of executions that needed a limit while it had a rate.
 type simRates map[string][]int64
 
 func (r simRates) add(workspace, name string, at int64) {
@@ -158,7 +158,8 @@ func (r simRates) since(workspace, name string, after int64) (n int) {
 	return n
 }
 
-// rateOf is how many executions that need a name may start in a second, nil for any number.
+// rateOf returns how many executions that need the named limit may start per second, or nil for
+// unlimited.
 func rateOf(v *state.View, workspace, name string) *state.Rate {
 	for _, set := range []string{name, "{any}"} {
 		if l := v.Limit(workspace, set); l != nil && l.Rate != nil {
@@ -183,11 +184,11 @@ func (o *oracle) held(t *turn, v *state.View, e *state.Execution) bool {
 			n[fmt.Sprint(h.Workspace, name)]++
 		}
 	}
-	for _, name := range namesOf(v, e) {
-		if name == "" || n[fmt.Sprint(e.Workspace, name)] >= mostOf(v, e.Workspace, name) {
+	for _, name := range limitNamesOf(v, e) {
+		if name == "" || n[fmt.Sprint(e.Workspace, name)] >= maxConcurrent(v, e.Workspace, name) {
 			return true
 		}
-		// A start may count for a hundredth of the period longer than it has to.
+		// A start may count for up to a hundredth of the period longer than necessary.
 		if rate := rateOf(v, e.Workspace, name); rate != nil && o.rates.since(e.Workspace, name, t.now-simPeriod-simPeriod/100) >= rate.Count {
 			return true
 		}

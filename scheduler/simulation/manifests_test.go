@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// drawModules makes manifests of one or two modules, one of them perhaps without workflows.
+// drawModules returns random manifests of one or two modules, one of which may have no workflows.
 func drawModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
 	for _, name := range []string{"m", "n"}[rng.IntN(2):] {
 		m := scheduler.ModuleManifest{Module: name}
@@ -23,7 +23,7 @@ func drawModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
 	return modules
 }
 
-// register changes what is registered, as a user.
+// register returns a user's request to change what is registered.
 func (u *simUser) register() scheduler.Request {
 	id := u.ulid(u.now)
 	if u.chance(25) {
@@ -32,14 +32,14 @@ func (u *simUser) register() scheduler.Request {
 	return &scheduler.RegisterManifests{RequestID: id, Workspace: u.pick(""), Modules: drawModules(u.rng)}
 }
 
-// register makes known what the agent serves, or says that it does.
+// register occasionally registers the modules that the agent serves, or claims to serve.
 func (a *simAgent) register() {
 	if a.chance(40) {
 		a.ask(&scheduler.RegisterManifests{Session: a.session, Modules: drawModules(a.rng)}, func(scheduler.Reply) {})
 	}
 }
 
-// registered follows a registration.
+// registered records a registration.
 func (o *oracle) registered(r *scheduler.RegisterManifests, reply scheduler.Reply, now int64) error {
 	if r.Session != "" {
 		s := o.sessions[r.Session]
@@ -52,7 +52,7 @@ func (o *oracle) registered(r *scheduler.RegisterManifests, reply scheduler.Repl
 		if !o.live(r.Workspace) {
 			return "", nil
 		}
-		flows := o.rooms[r.Workspace].flows
+		flows := o.workspaces[r.Workspace].flows
 		for _, m := range r.Modules {
 			maps.DeleteFunc(flows, func(name, _ string) bool { return name[:2] == m.Module+"/" })
 			for _, w := range m.Workflows {
@@ -63,8 +63,8 @@ func (o *oracle) registered(r *scheduler.RegisterManifests, reply scheduler.Repl
 	})
 }
 
-// compareFlows holds what is registered in a workspace against the books. An archived one loses it
-// sooner or later.
+// compareFlows checks a workspace's registered workflows against the oracle's model. An archived
+// workspace loses them eventually.
 func (o *oracle) compareFlows(v *state.View, id string) error {
 	if !o.live(id) {
 		return nil
@@ -73,8 +73,8 @@ func (o *oracle) compareFlows(v *state.View, id string) error {
 	for w := range v.Workflows(id) {
 		got[w.Module+"/"+w.Name] = string(w.Definition)
 	}
-	if !maps.Equal(got, o.rooms[id].flows) {
-		return fmt.Errorf("in workspace %s is registered %v, want %v", id, got, o.rooms[id].flows)
+	if !maps.Equal(got, o.workspaces[id].flows) {
+		return fmt.Errorf("in workspace %s is registered %v, want %v", id, got, o.workspaces[id].flows)
 	}
 	return nil
 }

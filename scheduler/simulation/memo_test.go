@@ -11,10 +11,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// share has a call say how it is memoised, and makes it one of few, mostly, so that others are
-// equal to it. The first argument, which says how deep the execution may call, is always part of
-// the key: so no execution waits for something above itself.
-func share(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
+// randomizeMemo sets a call's memo options and usually makes it one of a few, so that other calls
+// equal it. The first argument, the maximum call depth, is always part of the key, so no execution
+// waits for one of its ancestors.
+func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 	seed := rng.Uint64()
 	if rng.IntN(5) > 0 {
 		seed = 1
@@ -28,7 +28,7 @@ func share(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 		{Params: scheduler.Params{Indexes: []int{0, 7}}}}[rng.IntN(10)]
 }
 
-// memoOf says what a call has in common with those that may share its result, "" for nothing.
+// memoOf returns the key of the calls that may share this call's result, or "" for none.
 func (o *oracle) memoOf(parent *oracleExec, r *scheduler.SubmitStep) string {
 	memo := o.memoAnywhere(parent, r)
 	if memo == "" || !r.SameNode || r.Once {
@@ -65,9 +65,9 @@ func (o *oracle) memoAnywhere(parent *oracleExec, r *scheduler.SubmitStep) strin
 	return strings.Join(parts, " ")
 }
 
-// memoised are the executions of which a call with the memo must be given one: the newest that are
-// open or gave a value; more than one if they were made at the same time. A caller that calls again
-// (own) is also given the loss of what may not be.
+// memoised returns the executions one of which a call with the memo must reuse: the newest that are
+// unfinished or returned a value. There are several if they were created at the same time. A caller
+// that repeats a call (own) is also given a lost execution that may not be called again.
 func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
@@ -76,12 +76,12 @@ func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 			continue
 		}
 		last, result := o.outcome(id)
-		stands := strings.HasPrefix(result, "value") || own && o.execs[last].once && o.execs[last].perished
+		stands := strings.HasPrefix(result, "value") || own && o.execs[last].once && o.execs[last].wasLost
 		if result != "" && !stands || result == "" && o.execs[last].doomed {
 			continue
 		}
-		if e.made > newest {
-			newest, ids = e.made, nil
+		if e.createdAt > newest {
+			newest, ids = e.createdAt, nil
 		}
 		ids = append(ids, id)
 	}
@@ -113,8 +113,8 @@ func (o *oracle) standingFailures(parent *oracleExec, memo string) (ids []string
 	return ids
 }
 
-// hit checks a call that may have been given what was there already; made tells whether it had to
-// make a step instead.
+// hit checks a call that may have reused an existing execution. made reports whether it had to
+// create a step instead.
 func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer string) (made bool, err error) {
 	own := r.Memo == nil && o.runDurable[runOf(parent.id)]
 	found := o.memoised(memo, parent.workspace, own)
@@ -144,10 +144,10 @@ func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer s
 	return false, nil
 }
 
-// conspire has the execution make a call that is equal to one that is there, right after a user has
-// cancelled the caller of that one, which is open: it must not be given; or has run that one again:
-// it must be given the new attempt.
-func (b *simExecution) conspire(r *scheduler.SubmitStep) {
+// raceWithUser makes a call that equals an existing one, right after a user has either cancelled
+// the caller of that unfinished call, in which case it must not be reused, or re-run it, in which
+// case the new attempt must be reused.
+func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
 	again := b.rng.IntN(2) == 0
 	for e := range b.view().RunExecutions(runOf(b.id), 2) {
 		step := b.view().Step(e.ID().StepID())

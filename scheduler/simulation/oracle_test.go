@@ -11,26 +11,26 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// oracle keeps its own books of what was answered and says what must follow from it. It knows
-// nothing of sweeps, queues or indexes: a cancellation or a loss is in force at once.
+// oracle keeps its own model of the replies, and derives what must follow from them. It has no
+// sweeps, queues or indexes: a cancellation or a loss takes effect immediately.
 type oracle struct {
-	execs    map[string]*oracleExec
-	order    []string // ids of executions as they were made
-	sessions map[string]*oracleSession
-	rooms    map[string]*oracleRoom // workspaces by id
-	byULID   map[string]string      // request -> run
-	byKey    map[string]oracleKey
-	runs     map[string]int // run -> steps
-	runTags  map[string]state.Tags
-	runMemo  map[string]bool
-	inputs   map[string]*oracleInput
-	// runDurable tells of runs whose calls are known by their place.
+	execs      map[string]*oracleExec
+	order      []string // execution IDs in creation order
+	sessions   map[string]*oracleSession
+	workspaces map[string]*oracleWorkspace // by ID
+	byULID     map[string]string           // request -> run
+	byKey      map[string]oracleKey
+	runs       map[string]int // run -> steps
+	runTags    map[string]state.Tags
+	runMemo    map[string]bool
+	inputs     map[string]*oracleInput
+	// runDurable marks the runs whose calls are identified by position.
 	runDurable map[string]bool
 	index      uint64
 	time       int64
-	view       *state.View // after the turn that is looked at
+	view       *state.View // state after the turn being checked
 	rates      simRates
-	// checkpoints are those of a step in a workspace, by name; "" for one that was reset.
+	// checkpoints holds the checkpoints of each step and workspace, by name; "" means reset.
 	checkpoints map[string]map[string]string
 }
 
@@ -44,7 +44,7 @@ type oracleSession struct {
 	workspace         string
 	lost, draining    bool
 	provides, accepts state.Tags
-	base              int // what its id was given before, as a session that is lost
+	base              int // assignments to an earlier, lost session with this ID
 }
 
 type oracleExec struct {
@@ -62,48 +62,49 @@ type oracleExec struct {
 	retries   *state.Retries
 	before    *oracleExec // the failed attempt that it follows
 	retry     *oracleExec // the attempt that follows its failure or recurrence
-	latest    int64       // that a retry may be due
-	later     string      // what it has in common with those of which the last is made
-	after     int64       // not before then, 0 = at once
-	link      *oracleExec // whose outcome it has
+	latest    int64       // latest due time allowed for a retry
+	deferKey  string      // shared by calls of which only the last runs
+	after     int64       // earliest start, 0 = immediately
+	link      *oracleExec // the execution whose outcome it shares
 	workflow  bool        // the call of a workflow
-	// spawnedBy is the call that became the run of which it is the root; it counts as its parent.
-	spawnedBy *oracleExec
-	same      string // what it has in common with those that may stand in for it
-	maxAge    *int64 // of the value of one that does, nil = any
-	made      int64
-	ended     int64 // when its result was reported
-	fell      bool  // its time has come
-	doomed    bool  // under a cancellation
-	forsaken  bool  // its session was lost
-	cancels   bool  // it was cancelled with all below it
-	needs     map[string]map[string]bool
-	memo      string
-	// recurrent, and after which time the next attempt starts.
+	// spawnedBy is the call that spawned the run of which this is the root; it counts as the
+	// parent.
+	spawnedBy   *oracleExec
+	cacheKey    string // shared by calls that may be cache hits for it
+	maxAge      *int64 // max age of a cached value, nil = any
+	createdAt   int64
+	ended       int64 // when its result was reported
+	becameDue   bool  // its due time has passed
+	doomed      bool  // under a cancellation
+	sessionLost bool  // its session was lost
+	cancels     bool  // it was cancelled with all its descendants
+	needs       map[string]map[string]bool
+	memo        string
+	// recurrent marks a recurrent step; delay is the time until its next attempt starts.
 	recurrent bool
 	delay     int64
 	hits      map[int64]string // by number of the request
 	asked     map[int64]string // inputs, likewise
-	// all are what it waits for before it starts, any those of which one is enough; refs are what
-	// its value refers to.
+	// all lists the handles that must all finish before it starts, any those of which one is
+	// enough, and refs those that its value refers to.
 	all, any, refs []string
-	waiting        bool // for them
-	// durable: it is resumed; losses in a row without progress, and the attempt with which its
-	// recurrence began.
+	waiting        bool // waiting for all or any
+	// durable means that it is resumed after a loss. losses counts consecutive losses without
+	// progress, and lap is the attempt with which its recurrence began.
 	durable, resumed bool
 	losses, lap      int
-	once, perished   bool        // not called again when it is lost; it was lost
+	once, wasLost    bool        // not called again after a loss; it was lost
 	replays          *oracleExec // the interrupted attempt whose failed calls stay failed
-	stopped          bool        // its agent was told to end it, as it is suspended
+	stopped          bool        // its agent was asked to stop it, as it is suspended
 }
 
 func newOracle() *oracle {
-	return &oracle{execs: map[string]*oracleExec{}, sessions: map[string]*oracleSession{}, rooms: map[string]*oracleRoom{}, byULID: map[string]string{},
+	return &oracle{execs: map[string]*oracleExec{}, sessions: map[string]*oracleSession{}, workspaces: map[string]*oracleWorkspace{}, byULID: map[string]string{},
 		byKey: map[string]oracleKey{}, runs: map[string]int{}, runTags: map[string]state.Tags{}, runMemo: map[string]bool{}, runDurable: map[string]bool{}, inputs: map[string]*oracleInput{}, rates: simRates{},
 		checkpoints: map[string]map[string]string{}}
 }
 
-// resultText is a result in a form that can be compared.
+// resultText formats a result for comparison.
 func resultText(r *state.Result) string {
 	text := r.Type.String()
 	if r.Link != "" {
@@ -113,13 +114,13 @@ func resultText(r *state.Result) string {
 		text += " " + string(r.Value.Data)
 	}
 	if r.Error != nil {
-		message, _, _ := strings.Cut(r.Error.Message, ". It had ") // so much memory
+		message, _, _ := strings.Cut(r.Error.Message, ". It had ") // drop the amount of memory
 		text += " " + message
 	}
 	return text
 }
 
-// check follows one committed turn.
+// check verifies and records one committed turn.
 func (o *oracle) check(t *turn, v *state.View) error {
 	if v.Index() != o.index+1 || v.Time() < o.time {
 		return fmt.Errorf("index %d after %d, time %d after %d", v.Index(), o.index, v.Time(), o.time)
@@ -127,17 +128,17 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	o.index, o.time, o.view = v.Index(), v.Time(), v
 	for i, reply := range t.out.Replies {
 		r := t.batch[i].request
-		if ours, err := o.packing(t, r, reply); err != nil {
+		if ours, err := o.checkPackReply(t, r, reply); err != nil {
 			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		} else if ours {
 			continue
 		}
-		if ours, err := o.keeping(r, reply); err != nil {
+		if ours, err := o.checkAssetReply(r, reply); err != nil {
 			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		} else if ours {
 			continue
 		}
-		if ours, err := o.leased(r, reply, t.now); err != nil {
+		if ours, err := o.checkLeaseReply(r, reply, t.now); err != nil {
 			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		} else if ours {
 			continue
@@ -147,7 +148,7 @@ func (o *oracle) check(t *turn, v *state.View) error {
 		}
 	}
 	if err := o.compare(t, v); err != nil {
-		return err // what is not in the books cannot be looked at further
+		return err // further checks need the model to match
 	}
 	return errors.Join(o.placement(t, v), o.reasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v))
 }
@@ -196,7 +197,7 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 			o.lose(r.Session)
 		}
 	default:
-		return o.governed(r, reply, now)
+		return o.checkWorkspaceReply(r, reply, now)
 	}
 	return nil
 }
@@ -207,10 +208,10 @@ func expired(request string, now int64) bool {
 	return age >= scheduler.RequestWindow || age < -scheduler.RequestWindow
 }
 
-// underDoom reports whether the execution or one above it, as far as the workspace goes, was ever
-// cancelled with what is below it.
-func (e *oracleExec) underDoom(workspace string) bool {
-	return e != nil && e.workspace == workspace && (e.cancels || e.parent.underDoom(workspace))
+// underCancellation reports whether the execution, or an ancestor within the workspace, was ever
+// cancelled with its descendants.
+func (e *oracleExec) underCancellation(workspace string) bool {
+	return e != nil && e.workspace == workspace && (e.cancels || e.parent.underCancellation(workspace))
 }
 
 func runOf(execution string) string {
@@ -219,7 +220,7 @@ func runOf(execution string) string {
 }
 
 func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now int64) error {
-	e, code := o.speaks(r.Session, r.Execution)
+	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
 		return refusedAs(reply, code)
 	}
@@ -235,7 +236,7 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 		if r.Result.Value != nil {
 			e.refs = referred(r.Result.Value)
 		}
-		if !o.loses(e, &r.Result, now) {
+		if !o.recordLoss(e, &r.Result, now) {
 			o.fails(e, &r.Result, now)
 		}
 		o.recurs(e, &r.Result, now)
@@ -250,7 +251,7 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 }
 
 func (o *oracle) cancelHandles(r *scheduler.CancelHandles, reply scheduler.Reply) error {
-	by, code := o.speaks(r.Session, r.Execution)
+	by, code := o.authorize(r.Session, r.Execution)
 	if err := refusedAs(reply, code); err != nil || code != "" {
 		return err
 	}
@@ -258,7 +259,7 @@ func (o *oracle) cancelHandles(r *scheduler.CancelHandles, reply scheduler.Reply
 		if o.cancelInput(by, h) {
 			continue
 		}
-		if e := o.execs[h]; e != nil && o.rooms[e.workspace].project == o.rooms[by.workspace].project {
+		if e := o.execs[h]; e != nil && o.workspaces[e.workspace].project == o.workspaces[by.workspace].project {
 			o.cancel(e)
 		}
 	}
@@ -280,14 +281,14 @@ func (o *oracle) cancel(e *oracleExec) {
 			earlier.doomBelow()
 		}
 	}
-	for ; e != nil; e = e.retry { // the attempts that follow each other are one call
+	for ; e != nil; e = e.retry { // successive attempts are one call
 		if e.result == "" {
 			e.result = "cancelled"
 		}
 		e.doomBelow()
 		if e.link != nil && e.link.spawnedBy == e {
 			o.cancel(e.link)
-			for _, c := range e.children { // every attempt of the root, whatever made it
+			for _, c := range e.children { // every attempt of the root, however it was created
 				if c.result == "" && c.spawnedBy == e && c.workspace == e.workspace {
 					c.result = "cancelled"
 				}
@@ -313,7 +314,7 @@ func (o *oracle) anyExecution(rng *rand.Rand) string {
 	return o.order[rng.IntN(len(o.order))]
 }
 
-// unfinished names what has no result.
+// unfinished lists the executions that have no result.
 func (o *oracle) unfinished() string {
 	var out []string
 	for _, id := range o.order {

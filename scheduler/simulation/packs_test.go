@@ -9,18 +9,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simPacker has finished runs leave the tables, and return when a decision needs them. All the
-// others see them as if they had never left: that is what it is about.
+// simPacker moves finished runs out of the tables, and restores them when a decision needs them.
+// The property under test is that all other actors see them as if they had never left.
 type simPacker struct {
 	*sim
-	blobs  map[string]map[string][]state.Effect // rows by key of the pack and run
-	packed *state.View                          // of what is in packs, nil for nothing
+	blobs  map[string]map[string][]state.Effect // rows by pack key and run
+	packed *state.View                          // view of the packed rows, or nil
 	runs   string                               // what packed holds
-	held   *scheduler.PackRuns                  // written, and not asked for yet
+	held   *scheduler.PackRuns                  // written, but not yet submitted
 	n      int
 }
 
-// view is what everybody sees: the tables, and what is packed.
+// view returns the state that all actors see: the tables and the packed rows.
 func (s *sim) view() *state.View {
 	v := s.stores[s.lead].View()
 	if s.packer.packed != nil {
@@ -44,7 +44,7 @@ func (p *simPacker) act() {
 	}
 }
 
-// file names a new pack.
+// file returns the description of a new pack file.
 func (p *simPacker) file() scheduler.PackFile {
 	p.n++
 	return scheduler.PackFile{ID: fmt.Sprintf("P%d", p.n), BlobKey: fmt.Sprintf("blob%d", p.n), Size: 1}
@@ -78,7 +78,7 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 	return r
 }
 
-// keptOf are the values of a run that later calls may be given.
+// keptOf returns the values of a run that later calls may reuse.
 func keptOf(v *state.View, run string) (kept []scheduler.KeptValue) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey != "" && e.Result != nil && e.Result.Type == state.ResultValue {
@@ -89,7 +89,7 @@ func keptOf(v *state.View, run string) (kept []scheduler.KeptValue) {
 	return kept
 }
 
-// merge puts one pack in the place of all of a workspace.
+// merge replaces all packs of a workspace with one.
 func (p *simPacker) merge(v *state.View) {
 	r := &scheduler.MergePacks{File: p.file()}
 	rows, room := map[string][]state.Effect{}, ""
@@ -109,8 +109,8 @@ func (p *simPacker) merge(v *state.View) {
 	}
 }
 
-// look takes over what is packed now.
-func (p *simPacker) look() {
+// refreshPacked updates the view of the packed rows.
+func (p *simPacker) refreshPacked() {
 	v, runs := p.stores[p.lead].View(), ""
 	var rows []state.Effect
 	for pack := range v.Packs() {
@@ -137,9 +137,9 @@ func (p *simPacker) look() {
 	}
 }
 
-// unpack brings a run back, with those that its links lead to, perhaps in parts, and then asks
-// again.
-func (p *simPacker) unpack(run string, again mail) {
+// unpack restores a run and the runs that it links to, possibly in parts, and then retries the
+// request.
+func (p *simPacker) unpack(run string, again pendingRequest) {
 	v, seen := p.stores[p.lead].View(), map[string]bool{}
 	var runs []scheduler.UnpackedRun
 	var add func(run string)
@@ -163,15 +163,15 @@ func (p *simPacker) unpack(run string, again mail) {
 			part := *first
 			part.Rows, part.More = first.Rows[:n], true
 			first.Rows = first.Rows[n:]
-			p.inbox = append(p.inbox, mail{&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{part}}, nil})
+			p.inbox = append(p.inbox, pendingRequest{&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{part}}, nil})
 		}
-		p.inbox = append(p.inbox, mail{&scheduler.UnpackRuns{Runs: runs}, nil})
+		p.inbox = append(p.inbox, pendingRequest{&scheduler.UnpackRuns{Runs: runs}, nil})
 	}
 	p.inbox = append(p.inbox, again)
 }
 
-// needs reports whether a reply asks for a packed run, which is then brought back.
-func (p *simPacker) needs(m mail, r scheduler.Reply) bool {
+// unpackIfNeeded reports whether a reply asks for a packed run, and if so restores the run.
+func (p *simPacker) unpackIfNeeded(m pendingRequest, r scheduler.Reply) bool {
 	switch m.request.(type) {
 	case *scheduler.UnpackRuns, *scheduler.PackRuns, *scheduler.MergePacks, *scheduler.EraseLeftovers:
 		return true
@@ -183,8 +183,8 @@ func (p *simPacker) needs(m mail, r scheduler.Reply) bool {
 	return true
 }
 
-// packing reports whether a reply is about packs: the books of the oracle know none.
-func (o *oracle) packing(t *turn, r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
+// checkPackReply reports whether a reply is about packs, which the oracle does not model.
+func (o *oracle) checkPackReply(t *turn, r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
 	switch r.(type) {
 	case *scheduler.UnpackRuns:
 		if reply.Err != nil && reply.Err.Code != scheduler.CodeBusy && reply.Err.Code != scheduler.CodePacked {
@@ -203,14 +203,14 @@ func (o *oracle) packing(t *turn, r scheduler.Request, reply scheduler.Reply) (o
 	case reply.Err == nil:
 	case reply.Err.Code == scheduler.CodePacked:
 		return true, nil
-	case reply.Err.Code == scheduler.CodeFenced: // what comes late about a packed execution
-		return o.wasPacked(t, runOf(speaker(r))), nil
+	case reply.Err.Code == scheduler.CodeFenced: // a late request about a packed execution
+		return o.wasPacked(t, runOf(requestingExecution(r))), nil
 	}
 	return false, nil
 }
 
-// speaker is the execution in whose name a request is made, "" for none.
-func speaker(r scheduler.Request) string {
+// requestingExecution returns the execution on whose behalf a request is made, or "" for none.
+func requestingExecution(r scheduler.Request) string {
 	switch r := r.(type) {
 	case *scheduler.SubmitStep:
 		return r.Parent

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// recurs books the attempt that must follow the value null of a recurrent step.
+// recurs records the attempt that must follow when a recurrent step returns null.
 func (o *oracle) recurs(e *oracleExec, r *state.Result, now int64) {
 	if !e.recurrent || r.Type != state.ResultValue || string(r.Value.Data) != "null" {
 		return
@@ -17,14 +17,14 @@ func (o *oracle) recurs(e *oracleExec, r *state.Result, now int64) {
 		return
 	}
 	e.result = "recurred"
-	next := o.again(e, e.workspace, now, now+e.delay)
+	next := o.addAttempt(e, e.workspace, now, now+e.delay)
 	next.lap = attempt(next.id)
 	next.before, e.retry, next.latest, next.after = e, next, now+e.delay, after(now, e.delay)
 	o.collapse(next)
 }
 
-// failed reports whether the run of an execution has failed: the latest attempt of its first step
-// has.
+// failed reports whether an execution's run has failed, that is, whether the latest attempt of its
+// first step has.
 func (o *oracle) failed(e *oracleExec) bool {
 	run, _, _ := strings.Cut(e.id, ":")
 	for n, result := 1, ""; ; n++ {

@@ -8,14 +8,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simNeeds are what simTargets need: half a GPU, or a whole one and memory.
+// simNeeds are the resources that simTargets need: half a GPU, or a whole one and memory.
 var simNeeds = map[string]state.Amounts{
 	"a": {"gpu": state.One / 2},
 	"b": {"gpu": state.One, "memory": 3 * gib * state.One},
 }
 
-// equip gives a new session up to two GPUs, and enough of everything where it has to be able to run
-// all there is.
+// equip assigns a new session up to two GPUs, or plenty of every resource if it must be able to run
+// everything.
 func (a *simAgent) equip() {
 	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * gib * state.One}
 	if a.able {
@@ -25,8 +25,8 @@ func (a *simAgent) equip() {
 
 const gib = 1 << 30
 
-// used is what an execution says it has used. In every third history that is much: half of a small
-// machine or more, and now and then more than the largest has.
+// used returns the usage that an execution reports. In every third history it is high: half of a
+// small machine or more, and occasionally more than the largest machine has.
 func (s *sim) used(id string, result state.Result) *state.Usage {
 	if s.seed%3 != 0 {
 		return nil
@@ -35,7 +35,8 @@ func (s *sim) used(id string, result state.Result) *state.Usage {
 	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[luck%8] * gib, OOMKilled: result.Error != nil && luck%3 == 0}
 }
 
-// equipped reports whether a session has what an execution needs when nothing is in use.
+// equipped reports whether a session has the resources that an execution needs when none are in
+// use.
 func equipped(s *state.Session, e *state.Execution) bool {
 	for name, n := range needsOf(e) {
 		if s.Resources[name] < n {
@@ -52,8 +53,9 @@ func needsOf(e *state.Execution) state.Amounts {
 	return simNeeds[e.Target]
 }
 
-// spare reports whether a session has room for an execution beside those that hold something.
-func spare(v *state.View, s *state.Session, e *state.Execution) bool {
+// hasCapacity reports whether a session has capacity for an execution alongside those that hold
+// resources.
+func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	memory, expected, gpus := int64(0), int64(0), map[int]int64{}
 	for h := range v.Holds() {
 		if h.Session == s.ID {
@@ -70,7 +72,7 @@ func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	}
 	wants := cmp.Or(needs["memory"], max(e.Expects, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
 	if guessed := expected > 0 || needs["memory"] == 0; wants > 0 && guessed && memory+expected+wants > s.Resources["memory"]/10*9 {
-		return false // it may start all the same, and has to if it would wait forever
+		return false // it may still start, and must if it would otherwise wait forever
 	}
 	if wants > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
 		return false
@@ -83,7 +85,8 @@ func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	return needs["gpu"] == 0
 }
 
-// overdue reports whether something has been queued for so long that memory may be kept for it.
+// overdue reports whether an execution has been queued for so long that memory may be reserved for
+// it.
 func overdue(v *state.View, workspace string) bool {
 	for e := range v.Unfinished(workspace) {
 		if e.Queued() && v.Time()-max(e.CreatedAt, e.ExecuteAfter) >= 10*60*1000 {
@@ -93,9 +96,9 @@ func overdue(v *state.View, workspace string) bool {
 	return false
 }
 
-// resources fails if an agent was given something that needs more than the others that may be alive
-// there have left.
-func (s *sim) resources(t *turn) {
+// checkResources fails if an agent was assigned an execution that needs more than is left by the
+// executions that may be alive there.
+func (s *sim) checkResources(t *turn) {
 	v := s.view()
 	for h := range v.Holds() {
 		s.gpus[h.Execution] = h.GPUs

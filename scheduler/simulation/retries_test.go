@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// retries says at random how often a step is tried again.
+// retries returns a random retry policy.
 func (s *sim) retries() *state.Retries {
 	r := &state.Retries{}
 	if n := s.rng.IntN(5); n < 4 {
@@ -21,14 +21,14 @@ func (s *sim) retries() *state.Retries {
 	return r
 }
 
-// fails books the attempt that must follow a failure at the given time, if one must: counted from
-// the attempts themselves, however they came to be.
+// fails records the attempt, if any, that must follow a failure at the given time. The count is
+// derived from the attempts themselves, however they were created.
 func (o *oracle) fails(e *oracleExec, r *state.Result, now int64) {
 	c := e.retries
 	if c == nil || e.once && r.Lost() || !o.live(e.workspace) || !failure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
 		return
 	}
-	row := 0 // of failures immediately before this one
+	row := 0 // consecutive failures before this one
 	for n := attempt(e.id) - 1; n > 0; n-- {
 		before := o.execs[fmt.Sprintf("%s:%d", step(e.id), n)]
 		if before.result == "suspended" {
@@ -44,12 +44,12 @@ func (o *oracle) fails(e *oracleExec, r *state.Result, now int64) {
 	if c.Limit != nil && row >= *c.Limit {
 		return
 	}
-	next := o.again(e, e.workspace, now, now+c.BackoffMin)
+	next := o.addAttempt(e, e.workspace, now, now+c.BackoffMin)
 	next.lap = e.lap
 	next.before, e.retry, next.latest = e, next, now+c.BackoffMax
 	defer o.collapse(next)
 	if id, _ := state.ParseExecutionID(next.id); o.view.Execution(id) != nil {
-		next.after = o.view.Execution(id).ExecuteAfter // compared with what it may be later on
+		next.after = o.view.Execution(id).ExecuteAfter // checked against the allowed range later
 	}
 	if c.Limit != nil {
 		part := big.NewRat(0, 1)
@@ -76,7 +76,7 @@ func attempt(id string) int {
 	return e.Attempt
 }
 
-// outcome is what the callers of an execution see.
+// outcome returns the outcome that the callers of an execution see.
 func (o *oracle) outcome(id string) (at, result string) {
 	e := o.execs[id]
 	for e.retry != nil || e.link != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// opened follows a session that is made, or was made before.
+// opened records a session that is opened or reopened.
 func (o *oracle) opened(r *scheduler.OpenSession, reply scheduler.Reply) error {
 	s := o.sessions[r.Session]
 	newer := false
@@ -41,7 +41,7 @@ func (o *oracle) opened(r *scheduler.OpenSession, reply scheduler.Reply) error {
 			o.lose(id)
 		}
 	}
-	o.sessions[r.Session] = &oracleSession{base: o.given(r.Session), node: r.Node, boot: r.Boot, provides: r.Provides, accepts: r.Accepts}
+	o.sessions[r.Session] = &oracleSession{base: o.assignedCount(r.Session), node: r.Node, boot: r.Boot, provides: r.Provides, accepts: r.Accepts}
 	return nil
 }
 
@@ -49,13 +49,14 @@ func (o *oracle) lose(session string) {
 	o.sessions[session].lost = true
 	for _, e := range o.execs {
 		if e.session == session && e.result == "" {
-			e.forsaken = true
+			e.sessionLost = true
 		}
 	}
 }
 
-// speaks reports whether a session may still change an execution, or which refusal it must get.
-func (o *oracle) speaks(session, id string) (e *oracleExec, code string) {
+// authorize returns the execution, and the refusal code that is expected if the session may no
+// longer change it.
+func (o *oracle) authorize(session, id string) (e *oracleExec, code string) {
 	e = o.execs[id]
 	s := o.sessions[session]
 	switch {
@@ -64,7 +65,7 @@ func (o *oracle) speaks(session, id string) (e *oracleExec, code string) {
 	case e.result != "":
 		return e, scheduler.CodeFenced
 	case e.doomed:
-		// The sweep may have come by or not.
+		// The sweep may or may not have reached it.
 		return e, scheduler.CodeCancelled
 	}
 	return e, ""
@@ -81,7 +82,7 @@ func refusedAs(reply scheduler.Reply, code string) error {
 	return nil
 }
 
-// impostor is a request of an execution in the name of another session.
+// impostor returns a copy of an execution's request that names another session.
 func impostor(r scheduler.Request, session string) scheduler.Request {
 	switch r := r.(type) {
 	case *scheduler.SubmitStep:

@@ -16,9 +16,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSimulator runs seeded histories of users, agents, leaders and faults against the real tables
-// and checks every entry against an oracle that keeps its own books. COFLUX_SLOW=1 makes it 2,000;
-// COFLUX_SIM_SEEDS sets how many histories; COFLUX_SIM_SEED=k replays one and prints it.
+// TestSimulator runs seeded histories of users, agents, leaders and faults against the real tables,
+// and checks every entry against an oracle with its own model. COFLUX_SLOW=1 runs 2,000 histories;
+// COFLUX_SIM_SEEDS sets the number of histories; COFLUX_SIM_SEED=k replays one and prints it.
 func TestSimulator(t *testing.T) {
 	if text := os.Getenv("COFLUX_SIM_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
@@ -45,7 +45,7 @@ func TestSimulator(t *testing.T) {
 		seeds = min(seeds, 300)
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // histories are short-lived
-	for _, seed := range keptSeeds {
+	for _, seed := range regressionSeeds {
 		if err := simulate(seed, nil); err != nil {
 			t.Fatalf("seed %d: %v\nreplay: COFLUX_SIM_SEED=%d go test ./scheduler/simulation -run TestSimulator -v", seed, err, seed)
 		}
@@ -80,22 +80,22 @@ type sim struct {
 	users     []*simUser
 	person    *simPerson
 	packer    *simPacker
-	forgetter *simForgetter
+	forgetter *simAssetCollector
 	leases    *simLeases
 	limiter   *simLimiter
-	// inbox is what waits at the present leader.
-	inbox []mail
-	// sent are copies of requests that may arrive again, however late.
+	// inbox holds the requests queued at the current leader.
+	inbox []pendingRequest
+	// sent holds copies of requests that may be delivered again, however late.
 	sent []scheduler.Request
 	// starts counts the processes of each execution.
 	starts map[string]int
-	gpus   map[string][]int // that executions were given
+	gpus   map[string][]int // GPUs assigned to each execution
 	calm   bool             // no more faults
 	log    func(string, ...any)
 }
 
-// mail is a request on its way; done is told the reply unless it is lost.
-type mail struct {
+// pendingRequest is a request in flight. done is called with the reply, unless the reply is lost.
+type pendingRequest struct {
 	request scheduler.Request
 	done    func(scheduler.Reply)
 }
@@ -123,11 +123,11 @@ func newSim(seed uint64, log func(string, ...any)) *sim {
 		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), ids: rand.New(rand.NewPCG(seed, 2)), now: 1_700_000_000_000, term: 1,
 		stores: []*state.Store{state.New(), state.New()}, oracle: newOracle(), starts: map[string]int{}, gpus: map[string][]int{}, log: log,
 	}
-	s.forgetter = &simForgetter{sim: s, rng: rand.New(rand.NewPCG(seed, 4))}
+	s.forgetter = &simAssetCollector{sim: s, rng: rand.New(rand.NewPCG(seed, 4))}
 	s.leases = newSimLeases(s, seed)
 	s.limiter = &simLimiter{sim: s, rng: rand.New(rand.NewPCG(seed, 6))}
 	s.packer = &simPacker{sim: s, blobs: map[string]map[string][]state.Effect{}}
-	s.found()
+	s.createInitialWorkspaces()
 	s.person = newSimPerson(s, seed)
 	for i := range 1 + s.rng.IntN(3) {
 		s.agents = append(s.agents, newSimAgent(s, i))
@@ -151,21 +151,21 @@ func (s *sim) tracef(format string, args ...any) {
 func (s *sim) chance(percent int) bool { return s.rng.IntN(100) < percent }
 
 func (s *sim) send(r scheduler.Request, done func(scheduler.Reply)) {
-	s.inbox = append(s.inbox, mail{r, done})
+	s.inbox = append(s.inbox, pendingRequest{r, done})
 	if s.chance(20) {
 		s.sent = append(s.sent, r)
 	}
 }
 
-// act lets everybody do something, perhaps breaks something, and lets the leader decide.
+// act lets every actor take a turn, possibly injects a fault, and lets the leader decide.
 func (s *sim) act() {
 	s.now += int64(s.rng.IntN(40))
 	s.actors()
 	if len(s.sent) > 0 && s.chance(15) {
-		s.inbox = append(s.inbox, mail{s.sent[s.rng.IntN(len(s.sent))], nil})
+		s.inbox = append(s.inbox, pendingRequest{s.sent[s.rng.IntN(len(s.sent))], nil})
 	}
 	if len(s.sent) > 0 && s.chance(8) {
-		s.inbox = append(s.inbox, mail{impostor(s.sent[s.rng.IntN(len(s.sent))], s.agents[s.rng.IntN(len(s.agents))].session), nil})
+		s.inbox = append(s.inbox, pendingRequest{impostor(s.sent[s.rng.IntN(len(s.sent))], s.agents[s.rng.IntN(len(s.agents))].session), nil})
 	}
 	switch n := s.rng.IntN(100); {
 	case n < 4:
@@ -180,14 +180,14 @@ func (s *sim) act() {
 	s.commitTurn(s.pickFate())
 }
 
-// fate is what becomes of a turn of the leader.
+// fate is the outcome of a leader's turn.
 type fate int
 
 const (
 	fateNormal  fate = iota
 	fateThrown       // the leader dies before it proposes
 	fateRefused      // another leader's entry comes first
-	fateSilent       // committed, but no agent is told
+	fateSilent       // committed, but no agent is notified
 )
 
 func (s *sim) pickFate() fate {
@@ -220,7 +220,7 @@ func (s *sim) commitTurn(f fate) {
 			other = s.decide(batch[1:])
 		}
 		if other.empty {
-			s.changeLeader() // nothing was written: the guard has nothing to notice
+			s.changeLeader() // nothing was written, so the guard has nothing to detect
 			return
 		}
 		s.apply(other)
@@ -238,13 +238,13 @@ func (s *sim) commitTurn(f fate) {
 			s.changeLeader()
 			return
 		}
-		s.tell(t)
+		s.deliver(t)
 	}
 }
 
-// turn is one batch decided.
+// turn is one decided batch.
 type turn struct {
-	batch []mail
+	batch []pendingRequest
 	soft  scheduler.Soft
 	out   scheduler.Output
 	entry []byte
@@ -252,7 +252,7 @@ type turn struct {
 	now   int64
 }
 
-func (s *sim) decide(batch []mail) *turn {
+func (s *sim) decide(batch []pendingRequest) *turn {
 	t := &turn{batch: batch, soft: s.soft(), now: s.now}
 	scratch := s.stores[s.lead].Scratch()
 	in := scheduler.Input{Now: s.now, Random: s.ids, Soft: t.soft, Log: func(msg string, args ...any) {
@@ -287,7 +287,7 @@ func (s *sim) overTheWire(r scheduler.Request) scheduler.Request {
 	return back
 }
 
-// apply commits a turn on every replica and has the oracle look at it.
+// apply commits a turn on every replica, and checks it with the oracle.
 func (s *sim) apply(t *turn) {
 	var index, digest uint64
 	for i, st := range s.stores {
@@ -307,18 +307,18 @@ func (s *sim) apply(t *turn) {
 	for _, e := range t.out.Events {
 		s.tracef("   event %d %s %s", e.Kind, e.Session, e.Execution)
 	}
-	s.packer.look()
-	s.limits(t)
+	s.packer.refreshPacked()
+	s.checkLimits(t)
 	if err := s.oracle.check(t, s.view()); err != nil {
 		s.failf("entry %d: %w", index, err)
 	}
-	s.resources(t)
+	s.checkResources(t)
 }
 
-// tell sends replies and events out after the commit.
-func (s *sim) tell(t *turn) {
+// deliver sends replies and events after the commit.
+func (s *sim) deliver(t *turn) {
 	for i, r := range t.out.Replies {
-		if s.packer.needs(t.batch[i], r) {
+		if s.packer.unpackIfNeeded(t.batch[i], r) {
 			continue
 		}
 		if done := t.batch[i].done; done != nil {
@@ -333,11 +333,11 @@ func (s *sim) tell(t *turn) {
 	}
 }
 
-// changeLeader loses all that the old leader knew and was about to do.
+// changeLeader discards the old leader's soft state and pending work.
 func (s *sim) changeLeader() {
 	s.tracef("leader change")
 	s.term++
-	s.inbox = []mail{{&scheduler.EraseLeftovers{}, nil}}
+	s.inbox = []pendingRequest{{&scheduler.EraseLeftovers{}, nil}}
 	s.lead = s.rng.IntN(len(s.stores))
 	for _, a := range s.agents {
 		a.disconnect()
@@ -346,7 +346,7 @@ func (s *sim) changeLeader() {
 		u.waiting = false
 	}
 	s.person.waiting = false
-	s.leases.changed()
+	s.leases.leaderChanged()
 }
 
 // snapshot replaces a replica by one that was restored from another's snapshot, or adds it.
@@ -366,13 +366,13 @@ func (s *sim) snapshot() {
 	}
 }
 
-// settle ends all faults: whatever was begun has to come to an end.
+// settle stops all faults; everything that was started must then finish.
 func (s *sim) settle() {
 	s.calm = true
-	s.inbox = append([]mail{{&scheduler.EraseLeftovers{}, nil}}, s.inbox...)
+	s.inbox = append([]pendingRequest{{&scheduler.EraseLeftovers{}, nil}}, s.inbox...)
 	s.tracef("calm")
 	for range 1000 {
-		s.rescue()
+		s.unblockWorkspaces()
 		s.actors()
 		if next := s.view().NextDue(); next != nil && len(s.inbox) == 0 {
 			s.now = max(s.now, next.ExecuteAfter)

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// begins books what happens to an execution when it is made, and again when its time has come.
+// begins records what happens to an execution when it is created, and again when it becomes due.
 func (o *oracle) begins(e *oracleExec, now int64) error {
 	if err := o.useCache(e, now); err != nil {
 		return err
@@ -14,7 +14,7 @@ func (o *oracle) begins(e *oracleExec, now int64) error {
 	return o.spawns(e, now)
 }
 
-// spawns books the run that a call of a workflow has become.
+// spawns records the run that a workflow call has spawned.
 func (o *oracle) spawns(e *oracleExec, now int64) error {
 	if !e.workflow || e.result != "" || e.doomed || e.waiting || !o.live(e.workspace) {
 		return nil
@@ -28,7 +28,7 @@ func (o *oracle) spawns(e *oracleExec, now int64) error {
 	if _, taken := o.runs[link.Run]; taken {
 		return fmt.Errorf("%s has become run %s, which was there", e.id, link.Run)
 	}
-	root := &oracleExec{id: row.Result.Link, workspace: e.workspace, parent: e, spawnedBy: e, due: now, retries: e.retries, same: e.same, maxAge: e.maxAge, needs: e.needs,
+	root := &oracleExec{id: row.Result.Link, workspace: e.workspace, parent: e, spawnedBy: e, due: now, retries: e.retries, cacheKey: e.cacheKey, maxAge: e.maxAge, needs: e.needs,
 		recurrent: e.recurrent, delay: e.delay, durable: e.durable}
 	e.link, e.result = root, "spawned "+root.id
 	e.children = append(e.children, root)
@@ -36,7 +36,7 @@ func (o *oracle) spawns(e *oracleExec, now int64) error {
 	return o.add(root, link.Run, now)
 }
 
-// tags are what an execution needs, as the run that it becomes has them.
+// tags returns an execution's requirements as the tags of the run that it spawns.
 func (e *oracleExec) tags() state.Tags {
 	tags := state.Tags{}
 	for name, values := range e.needs {

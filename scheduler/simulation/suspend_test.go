@@ -9,11 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxSimSuspensions bounds the attempts after which an execution of the simulator does not suspend
-// itself any more.
+// maxSimSuspensions is the attempt number from which a simulated execution no longer suspends.
 const maxSimSuspensions = 6
 
-// suspend has the execution give its process up, for a while, or until one of its children is over.
+// suspend makes the execution release its process, for a period or until one of its children
+// finishes.
 func (b *simExecution) suspend() {
 	r := &scheduler.Suspend{Session: b.session, Execution: b.id}
 	switch b.rng.IntN(4) {
@@ -36,7 +36,7 @@ func (b *simExecution) suspend() {
 	}
 }
 
-// someChildren are up to three of what the execution has called.
+// someChildren returns up to three of the execution's children.
 func (b *simExecution) someChildren() (ids []string) {
 	for range min(len(b.children), 1+b.rng.IntN(3)) {
 		ids = append(ids, b.children[b.rng.IntN(len(b.children))])
@@ -44,9 +44,9 @@ func (b *simExecution) someChildren() (ids []string) {
 	return ids
 }
 
-// awaiting gives a call an argument that refers to what the execution has called before, and mostly
-// has it wait for that.
-func (b *simExecution) awaiting(r *scheduler.SubmitStep) {
+// addHandleArgument adds an argument that refers to the execution's earlier calls, and usually
+// makes the call wait for it.
+func (b *simExecution) addHandleArgument(r *scheduler.SubmitStep) {
 	ids := b.someChildren()
 	r.Arguments = append(r.Arguments, refer(ids))
 	if b.rng.IntN(5) > 0 {
@@ -54,8 +54,8 @@ func (b *simExecution) awaiting(r *scheduler.SubmitStep) {
 	}
 }
 
-// refer is a value that refers to executions; its text says to which, so that equal texts are equal
-// values.
+// refer returns a value that refers to executions. Its data lists them, so that equal data means
+// equal values.
 func refer(ids []string) state.Value {
 	v := state.Value{Data: []byte(fmt.Sprint("refs ", ids))}
 	for _, id := range ids {
@@ -73,9 +73,9 @@ func referred(v *state.Value) (ids []string) {
 	return ids
 }
 
-// suspended books the attempt that follows a suspension.
+// suspended records the attempt that follows a suspension.
 func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int64) error {
-	e, code := o.speaks(r.Session, r.Execution)
+	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
 		return refusedAs(reply, code)
 	}
@@ -89,13 +89,13 @@ func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int6
 	default:
 		e.result = "suspended"
 		due := max(now, now+r.Delay, r.ExecuteAfter)
-		next := o.again(e, e.workspace, now, due)
+		next := o.addAttempt(e, e.workspace, now, due)
 		next.before, e.retry, next.latest, next.after = e, next, due, after(now, due-now)
 		if len(r.Handles) > 0 && o.runDurable[runOf(e.id)] {
 			next.replays = e
 		}
 		if e.durable {
-			next.later = ""
+			next.deferKey = ""
 		}
 		if next.lap = e.lap; !o.progress(e) {
 			next.losses = e.losses
@@ -112,7 +112,7 @@ func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int6
 	return nil
 }
 
-// waitFor notes what a call waits for before it starts.
+// waitFor records what a call waits for before it starts.
 func (e *oracleExec) waitFor(indexes []int, arguments []state.Value) *oracleExec {
 	for _, i := range indexes {
 		if i < len(arguments) {
@@ -122,8 +122,8 @@ func (e *oracleExec) waitFor(indexes []int, arguments []state.Value) *oracleExec
 	return e
 }
 
-// waits reports whether an execution must not start yet: counted from the ends themselves. What may
-// have to wait for it is not waited for.
+// waits reports whether an execution must not start yet, judging by the results themselves. It does
+// not wait for executions that may have to wait for it.
 func (o *oracle) waits(e *oracleExec) bool {
 	if len(e.any) > 0 {
 		return o.anyOpen(e)
@@ -141,7 +141,7 @@ func (o *oracle) waits(e *oracleExec) bool {
 	return false
 }
 
-// anyOpen reports whether none of those is over of which one is enough.
+// anyOpen reports whether all handles in e.any are unfinished.
 func (o *oracle) anyOpen(e *oracleExec) bool {
 	for _, id := range e.any {
 		if in := o.inputs[id]; in != nil && in.response != "" {
@@ -156,7 +156,7 @@ func (o *oracle) anyOpen(e *oracleExec) bool {
 	return true
 }
 
-// open are those of the executions, and of those that their values refer to, that are not over.
+// open returns the unfinished executions among ids and among those that their values refer to.
 func (o *oracle) open(ids []string, seen map[string]bool) (open []string) {
 	for _, id := range ids {
 		if o.execs[id] == nil || seen[id] {
@@ -172,7 +172,7 @@ func (o *oracle) open(ids []string, seen map[string]bool) (open []string) {
 	return open
 }
 
-// waitingFor are the executions that may have to wait for one.
+// waitingFor returns the executions that may have to wait for e.
 func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 	waiting := map[string]bool{}
 	todo := []*oracleExec{e}
@@ -199,7 +199,7 @@ func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 	return waiting
 }
 
-// woken follows what goes on in this turn, in the order in which it does where that matters.
+// woken records the executions that resume in this turn, in order where the order matters.
 func (o *oracle) woken(t *turn) error {
 	finished := map[string]bool{}
 	var order []string
@@ -229,7 +229,7 @@ func (o *oracle) woken(t *turn) error {
 			return fmt.Errorf("%s goes on although not all that it waits for is over: %v %v", name, e.all, e.any)
 		case row.Wait == state.WaitNone:
 			e.waiting = false
-			if (e.after == 0 || e.fell) && !e.doomed {
+			if (e.after == 0 || e.becameDue) && !e.doomed {
 				if err := o.begins(e, t.now); err != nil {
 					return err
 				}
@@ -241,7 +241,7 @@ func (o *oracle) woken(t *turn) error {
 	return nil
 }
 
-// waits are what is waited for before a start.
+// waits describes the handles that executions wait for before they start.
 func (s *sim) waits() (all []string) {
 	for _, id := range s.oracle.order {
 		for _, on := range scheduler.WaitsFor(s.view(), execution(s.view(), id)) {
@@ -251,8 +251,8 @@ func (s *sim) waits() (all []string) {
 	return all
 }
 
-// waitsLeft finds rows that wait for what is over. Those that wait for a question without an answer
-// stay.
+// waitsLeft checks for rows that wait for something finished. Rows that wait for an unanswered
+// question may remain.
 func (o *oracle) waitsLeft(v *state.View) error {
 	for _, id := range o.order {
 		for w := range v.Waits(execution(v, id).ID()) {

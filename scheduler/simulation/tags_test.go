@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simTags are all tags there are.
+// simTags are all the tags in the simulation.
 var simTags = []string{"gpu:a", "gpu:b", "region:eu", "region:us"}
 
-// drawTags takes each of simTags with a chance of so many percent.
+// drawTags selects each of simTags with the given probability in percent.
 func drawTags(rng *rand.Rand, percent int) state.Tags {
 	tags := state.Tags{}
 	for _, t := range simTags {
@@ -23,8 +23,8 @@ func drawTags(rng *rand.Rand, percent int) state.Tags {
 	return tags
 }
 
-// drawRequires are the tags of a call: mostly none, at times a name without values, which takes an
-// inherited tag off.
+// drawRequires returns random tags for a call: usually none, and sometimes a name without values,
+// which removes an inherited tag.
 func drawRequires(rng *rand.Rand) state.Tags {
 	if rng.IntN(100) < 60 {
 		return nil
@@ -36,8 +36,8 @@ func drawRequires(rng *rand.Rand) state.Tags {
 	return tags
 }
 
-// tag gives a new session its tags. When it is calm the first agent, which serves all targets, can
-// run everything.
+// tag sets the tags of a new session. Once faults have ended, the first agent, which serves all
+// targets, can run everything.
 func (a *simAgent) tag() {
 	a.provides, a.accepts, a.able = drawTags(a.rng, 50), nil, false
 	if a.chance(25) {
@@ -48,7 +48,7 @@ func (a *simAgent) tag() {
 	}
 }
 
-// need notes what an execution of the oracle's books requires, of the run's and its own tags.
+// need records an execution's requirements, combining the run's tags and its own.
 func (e *oracleExec) need(run, own state.Tags) {
 	e.needs = map[string]map[string]bool{}
 	for _, layer := range []state.Tags{run, own} {
@@ -61,12 +61,12 @@ func (e *oracleExec) need(run, own state.Tags) {
 	}
 }
 
-// sameNode is what the oracle calls the need for the node of the caller.
+// sameNode is the oracle's name for the requirement to run on the caller's node.
 const sameNode = "same node"
 
-// homeless reports whether an execution needs the node of its caller, and that serves its workspace
-// no more.
-func (o *oracle) homeless(e *oracleExec) bool {
+// callerNodeGone reports whether an execution needs its caller's node, and that node no longer
+// serves its workspace.
+func (o *oracle) callerNodeGone(e *oracleExec) bool {
 	for _, s := range o.sessions {
 		if e.needs[sameNode][s.node] && !s.lost && s.workspace == e.workspace {
 			return false
@@ -101,21 +101,21 @@ func (o *oracle) suits(session string, e *oracleExec) bool {
 	return true
 }
 
-// reasons checks what is said of queued executions: that no session could take one is said if, and
-// only if, it is so.
+// reasons checks the explanations for queued executions: they say that no session could take an
+// execution if and only if that is true.
 func (o *oracle) reasons(v *state.View) error {
-	said := map[state.Class]string{}
+	reasonByClass := map[state.Class]string{}
 	for _, id := range o.order {
 		e := execution(v, id)
 		if !e.Queued() {
 			continue
 		}
-		reason, known := said[e.Class()]
+		reason, known := reasonByClass[e.Class()]
 		if !known {
 			reason = scheduler.NoSession(v, e.Class())
-			said[e.Class()] = reason
+			reasonByClass[e.Class()] = reason
 		}
-		able := o.able(v, o.execs[id], e)
+		able := o.ableSession(v, o.execs[id], e)
 		if (able == "") != (reason != "") {
 			return fmt.Errorf("of %s is said %q, session %q could take it", id, reason, able)
 		}
@@ -123,9 +123,9 @@ func (o *oracle) reasons(v *state.View) error {
 	return nil
 }
 
-// able is a session that does not drain and could run an execution if it had room, "" if there is
-// none.
-func (o *oracle) able(v *state.View, want *oracleExec, e *state.Execution) (id string) {
+// ableSession returns a session that is not draining and could run an execution if it had capacity,
+// or "" if there is none.
+func (o *oracle) ableSession(v *state.View, want *oracleExec, e *state.Execution) (id string) {
 	for s := range v.Sessions() {
 		if s.State == state.SessionOpen && s.Serves(e.Class()) && o.suits(s.ID, want) && equipped(s, e) {
 			id = s.ID

@@ -9,11 +9,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simRooms are the workspaces that agents may be meant for. Two projects have one of the same name.
-var simRooms = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p", "w/x"}, {"q", "w"}}
+// simWorkspaces are the workspaces that agents may be configured for. Two projects have a workspace
+// with the same name.
+var simWorkspaces = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p", "w/x"}, {"q", "w"}}
 
-// found makes the first workspaces: one each of two projects, and perhaps one that inherits.
-func (s *sim) found() {
+// createInitialWorkspaces creates one workspace in each of two projects, and possibly one that
+// inherits.
+func (s *sim) createInitialWorkspaces() {
 	var first string
 	s.send(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r scheduler.Reply) { first = r.Answer.WorkspaceID })
 	s.send(&scheduler.CreateWorkspace{Project: "q", Name: "w", Ensure: true, Seed: true}, nil)
@@ -24,7 +26,7 @@ func (s *sim) found() {
 	}
 }
 
-// settleInbox lets the leader decide all that waits, without faults.
+// settleInbox lets the leader decide all queued requests, without faults.
 func (s *sim) settleInbox() {
 	calm := s.calm
 	s.calm = true
@@ -32,16 +34,16 @@ func (s *sim) settleInbox() {
 	s.calm = calm
 }
 
-// pick gives a workspace to ask for: mostly the preferred one, or the first of the first project,
-// sometimes any.
+// pick returns a workspace for a request: usually the preferred one or the first of the first
+// project, and sometimes a random one.
 func (s *sim) pick(prefer string) string {
 	if prefer != "" && s.chance(70) {
 		return prefer
 	}
-	ids := s.oracle.roomIDs()
+	ids := s.oracle.workspaceIDs()
 	if s.chance(60) {
 		for _, id := range ids {
-			if r := s.oracle.rooms[id]; r.project == "p" && r.name == "w" && r.state != state.WorkspaceArchived {
+			if r := s.oracle.workspaces[id]; r.project == "p" && r.name == "w" && r.state != state.WorkspaceArchived {
 				return id
 			}
 		}
@@ -49,10 +51,10 @@ func (s *sim) pick(prefer string) string {
 	return ids[s.rng.IntN(len(ids))]
 }
 
-// govern changes the workspaces.
-func (u *simUser) govern() scheduler.Request {
+// changeWorkspaces returns a random request that changes the workspaces.
+func (u *simUser) changeWorkspaces() scheduler.Request {
 	id := u.ulid(u.now)
-	name := simRooms[u.rng.IntN(len(simRooms))].name
+	name := simWorkspaces[u.rng.IntN(len(simWorkspaces))].name
 	base := ""
 	if u.chance(50) {
 		base = u.pick("")
@@ -78,64 +80,64 @@ func (u *simUser) govern() scheduler.Request {
 	}
 }
 
-// rescue ends all pauses and brings an agent that serves everything to every workspace, so that all
-// can come to an end.
-func (s *sim) rescue() {
-	for _, id := range s.oracle.roomIDs() {
-		r := s.oracle.rooms[id]
+// unblockWorkspaces ends all pauses and adds an agent that serves everything to every workspace, so
+// that all work can finish.
+func (s *sim) unblockWorkspaces() {
+	for _, id := range s.oracle.workspaceIDs() {
+		r := s.oracle.workspaces[id]
 		if r.state == state.WorkspacePaused && len(s.inbox) == 0 {
 			s.send(&scheduler.ResumeWorkspace{Workspace: id}, nil)
 		}
 		served := r.state == state.WorkspaceArchived || slices.ContainsFunc(s.agents, func(a *simAgent) bool {
-			return a.room == id && len(a.targets) == len(simTargets) && a.able
+			return a.workspaceID == id && len(a.targets) == len(simTargets) && a.able
 		})
 		if !served {
 			a := newSimAgent(s, len(s.agents))
-			a.project, a.name, a.room, a.targets, a.first = r.project, r.name, id, simTargets, true
-			a.fresh()
+			a.project, a.name, a.workspaceID, a.targets, a.first = r.project, r.name, id, simTargets, true
+			a.resetSession()
 			s.agents = append(s.agents, a)
 		}
 	}
 }
 
-// oracleRoom is a workspace.
-type oracleRoom struct {
+// oracleWorkspace is the oracle's model of a workspace.
+type oracleWorkspace struct {
 	project, name, base, state string
 	flows                      map[string]string // definitions by module/name
 }
 
-func (o *oracle) roomIDs() []string { return slices.Sorted(maps.Keys(o.rooms)) }
+func (o *oracle) workspaceIDs() []string { return slices.Sorted(maps.Keys(o.workspaces)) }
 
 func (o *oracle) live(id string) bool {
-	r := o.rooms[id]
+	r := o.workspaces[id]
 	return r != nil && r.state != state.WorkspaceArchived
 }
 
-// named returns the live workspace of a name, "" for none.
+// named returns the live workspace with the given name, or "" if there is none.
 func (o *oracle) named(project, name string) string {
-	for _, id := range o.roomIDs() {
-		if r := o.rooms[id]; o.live(id) && r.project == project && r.name == name {
+	for _, id := range o.workspaceIDs() {
+		if r := o.workspaces[id]; o.live(id) && r.project == project && r.name == name {
 			return id
 		}
 	}
 	return ""
 }
 
-// inherits reports whether a workspace is the other or reaches it along its bases.
+// inherits reports whether workspace id is from, or inherits from it through its bases.
 func (o *oracle) inherits(id, from string) bool {
 	for steps := 0; id != ""; steps++ {
 		if id == from {
 			return true
 		}
-		if steps > len(o.rooms) {
+		if steps > len(o.workspaces) {
 			panic(violation{fmt.Errorf("workspace %s inherits from itself", id)})
 		}
-		id = o.rooms[id].base
+		id = o.workspaces[id].base
 	}
 	return false
 }
 
-// home is the workspace of a step's first execution.
+// home returns the workspace of a step's first execution.
 func (o *oracle) home(e state.ExecutionID) string {
 	if first := o.execs[e.StepID().String()+":1"]; first != nil {
 		return first.workspace
@@ -145,21 +147,22 @@ func (o *oracle) home(e state.ExecutionID) string {
 
 // servable reports whether a new session finds a workspace to serve.
 func (o *oracle) servable(r *scheduler.OpenSession) bool {
-	before := o.rooms[r.WorkspaceID]
+	before := o.workspaces[r.WorkspaceID]
 	return before == nil || before.project != r.Project || o.live(r.WorkspaceID) || o.named(r.Project, r.Workspace) != ""
 }
 
-// serves checks which workspace a new session was given, and notes it if it was made for it.
+// serves checks which workspace a new session was assigned, and records the workspace if it was
+// created for the session.
 func (o *oracle) serves(r *scheduler.OpenSession, got string) error {
 	if !o.servable(r) {
 		return fmt.Errorf("a session was given workspace %s although its own was archived", got)
 	}
 	want := o.named(r.Project, r.Workspace)
-	if before := o.rooms[r.WorkspaceID]; before != nil && before.project == r.Project && o.live(r.WorkspaceID) {
+	if before := o.workspaces[r.WorkspaceID]; before != nil && before.project == r.Project && o.live(r.WorkspaceID) {
 		want = r.WorkspaceID
 	}
 	if want == "" {
-		return o.madeRoom(got, &oracleRoom{project: r.Project, name: r.Workspace, state: state.WorkspaceActive})
+		return o.recordNewWorkspace(got, &oracleWorkspace{project: r.Project, name: r.Workspace, state: state.WorkspaceActive})
 	}
 	if got != want {
 		return fmt.Errorf("a session was given workspace %s, want %s", got, want)
@@ -167,22 +170,23 @@ func (o *oracle) serves(r *scheduler.OpenSession, got string) error {
 	return nil
 }
 
-func (o *oracle) madeRoom(id string, r *oracleRoom) error {
-	if o.rooms[id] != nil || id == "" {
+func (o *oracle) recordNewWorkspace(id string, r *oracleWorkspace) error {
+	if o.workspaces[id] != nil || id == "" {
 		return fmt.Errorf("workspace %q is not a new one", id)
 	}
 	r.flows = map[string]string{}
-	o.rooms[id] = r
+	o.workspaces[id] = r
 	return nil
 }
 
-// badBase reports whether a workspace of the project (a new one: id "") cannot have the base.
+// badBase reports whether base is an invalid base for a workspace of the project. id is "" for a
+// new workspace.
 func (o *oracle) badBase(project, id, base string) bool {
-	return base != "" && (!o.live(base) || o.rooms[base].project != project || id != "" && o.inherits(base, id))
+	return base != "" && (!o.live(base) || o.workspaces[base].project != project || id != "" && o.inherits(base, id))
 }
 
-// governed follows a change of the workspaces.
-func (o *oracle) governed(r scheduler.Request, reply scheduler.Reply, now int64) error {
+// checkWorkspaceReply checks and records a change to the workspaces.
+func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply, now int64) error {
 	switch r := r.(type) {
 	case *scheduler.CreateWorkspace:
 		return o.once(r.RequestID, reply, now, func() (string, error) { return o.created(r, reply) })
@@ -191,7 +195,7 @@ func (o *oracle) governed(r scheduler.Request, reply scheduler.Reply, now int64)
 			if !o.live(r.Workspace) {
 				return "", nil
 			}
-			room := o.rooms[r.Workspace]
+			room := o.workspaces[r.Workspace]
 			other := o.named(room.project, r.Name)
 			if r.Name != "" && other != "" && other != r.Workspace || r.Rebase && o.badBase(room.project, r.Workspace, r.Base) {
 				return "", nil
@@ -205,7 +209,7 @@ func (o *oracle) governed(r scheduler.Request, reply scheduler.Reply, now int64)
 			return r.Workspace, nil
 		})
 	case *scheduler.SetLimit:
-		return nil // what follows from it is looked at with what is given away
+		return nil // its effects are checked with the assignments
 	case *scheduler.PauseWorkspace:
 		return o.once(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspacePaused), nil })
 	case *scheduler.ResumeWorkspace:
@@ -221,8 +225,8 @@ func (o *oracle) governed(r scheduler.Request, reply scheduler.Reply, now int64)
 	return nil
 }
 
-// once has a change made for a new request id. made gives the id of the workspace that the answer
-// must name, "" for a request that must be refused.
+// once applies a change only if the request ID is new. made returns the ID of the workspace that
+// the answer must name, or "" if the request must be refused.
 func (o *oracle) once(request string, reply scheduler.Reply, now int64, made func() (string, error)) error {
 	known := o.byULID[request]
 	if request != "" && expired(request, now) && (known == "" || reply.Err != nil) {
@@ -235,17 +239,17 @@ func (o *oracle) once(request string, reply scheduler.Reply, now int64, made fun
 			return err
 		}
 	}
-	if (want == "") != (reply.Err != nil) && want != noRoom || want != noRoom && reply.Answer.WorkspaceID != want {
+	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Answer.WorkspaceID != want {
 		return fmt.Errorf("answered workspace %q, want %q", reply.Answer.WorkspaceID, want)
 	}
-	if request != "" && want != "" && want != noRoom && known == "" {
+	if request != "" && want != "" && want != noWorkspace && known == "" {
 		o.byULID[request] = want
 	}
 	return nil
 }
 
-// noRoom stands for an answer that is accepted and names no workspace, as none was made.
-const noRoom = "-"
+// noWorkspace stands for an accepted answer that names no workspace, because none was created.
+const noWorkspace = "-"
 
 func (o *oracle) created(r *scheduler.CreateWorkspace, reply scheduler.Reply) (string, error) {
 	if there := o.named(r.Project, r.Name); there != "" {
@@ -255,15 +259,15 @@ func (o *oracle) created(r *scheduler.CreateWorkspace, reply scheduler.Reply) (s
 		if reply.Err != nil || reply.Answer.WorkspaceID != there {
 			return "", fmt.Errorf("workspace %s has the name", there)
 		}
-		return noRoom, nil // nothing was made, so nothing is remembered
+		return noWorkspace, nil // nothing was created, so nothing is recorded
 	}
 	if r.Seed {
-		for _, room := range o.rooms {
+		for _, room := range o.workspaces {
 			if room.project == r.Project && room.name == r.Name {
 				if reply.Err != nil || reply.Answer.WorkspaceID != "" {
 					return "", fmt.Errorf("a workspace that was archived came back")
 				}
-				return noRoom, nil
+				return noWorkspace, nil
 			}
 		}
 	}
@@ -274,28 +278,28 @@ func (o *oracle) created(r *scheduler.CreateWorkspace, reply scheduler.Reply) (s
 		return "", fmt.Errorf("a good workspace was refused")
 	}
 	id := reply.Answer.WorkspaceID
-	return id, o.madeRoom(id, &oracleRoom{project: r.Project, name: r.Name, base: r.Base, state: state.WorkspaceActive})
+	return id, o.recordNewWorkspace(id, &oracleWorkspace{project: r.Project, name: r.Name, base: r.Base, state: state.WorkspaceActive})
 }
 
 func (o *oracle) setState(id, to string) string {
 	if !o.live(id) {
 		return ""
 	}
-	o.rooms[id].state = to
+	o.workspaces[id].state = to
 	return id
 }
 
-// archive ends a workspace: what was given away is abandoned, the rest cancelled.
+// archive archives a workspace: assigned executions are abandoned, and the rest are cancelled.
 func (o *oracle) archive(id string) string {
 	if !o.live(id) {
 		return ""
 	}
-	for other, r := range o.rooms {
+	for other, r := range o.workspaces {
 		if r.base == id && o.live(other) {
 			return ""
 		}
 	}
-	o.rooms[id].state = state.WorkspaceArchived
+	o.workspaces[id].state = state.WorkspaceArchived
 	for session, s := range o.sessions {
 		if s.workspace == id && !s.lost {
 			o.lose(session)
@@ -309,13 +313,13 @@ func (o *oracle) archive(id string) string {
 	return id
 }
 
-// compareRooms holds the table of workspaces against the books.
-func (o *oracle) compareRooms(v *state.View) error {
+// compareWorkspaces checks the workspace table against the oracle's model.
+func (o *oracle) compareWorkspaces(v *state.View) error {
 	found := 0
 	for _, project := range []string{"p", "q"} {
 		for w := range v.AllWorkspaces(project) {
 			found++
-			r := o.rooms[w.ID]
+			r := o.workspaces[w.ID]
 			if r == nil || r.project != w.Project || r.name != w.Name || r.base != w.Base || r.state != w.State {
 				return fmt.Errorf("workspace %s is %+v, want %+v", w.ID, w, r)
 			}
@@ -327,8 +331,8 @@ func (o *oracle) compareRooms(v *state.View) error {
 			}
 		}
 	}
-	if found != len(o.rooms) {
-		return fmt.Errorf("%d workspaces, want %d", found, len(o.rooms))
+	if found != len(o.workspaces) {
+		return fmt.Errorf("%d workspaces, want %d", found, len(o.workspaces))
 	}
 	return nil
 }

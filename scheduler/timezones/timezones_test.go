@@ -47,7 +47,7 @@ func TestTheNewerRulesWin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// dir is a database in which Berlin has the time of Tokyo, and the file of Paris is damaged.
+	// dir returns a database in which Berlin has Tokyo's time and the file for Paris is corrupt.
 	dir := func(file, version string) fs.FS {
 		return fstest.MapFS{file: {Data: []byte(version)}, "Europe/Berlin": {Data: tokyo}, "Europe/Paris": {}}
 	}

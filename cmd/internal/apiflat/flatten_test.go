@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// only is an importer that has one package.
-type only struct{ pkg *types.Package }
+// singleImporter is an importer that provides one package.
+type singleImporter struct{ pkg *types.Package }
 
-func (o only) Import(string) (*types.Package, error) { return o.pkg, nil }
+func (o singleImporter) Import(string) (*types.Package, error) { return o.pkg, nil }
 
 func check(t *testing.T, path, source string, imported *types.Package) *types.Package {
 	t.Helper()
@@ -21,7 +21,7 @@ func check(t *testing.T, path, source string, imported *types.Package) *types.Pa
 	if err != nil {
 		t.Fatalf("%v\n%s", err, source)
 	}
-	pkg, err := (&types.Config{Importer: only{imported}}).Check(path, files, []*ast.File{file}, nil)
+	pkg, err := (&types.Config{Importer: singleImporter{imported}}).Check(path, files, []*ast.File{file}, nil)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, source)
 	}

@@ -51,8 +51,8 @@ func TestRound(t *testing.T) {
 	}
 }
 
-// TestBudget merges the stages of two nodes: the first time of each counts, missing ones are
-// stepped over.
+// TestBudget merges the stages of two nodes. The first timestamp of each stage counts, and missing
+// stages are skipped.
 func TestBudget(t *testing.T) {
 	t.Parallel()
 	since, at := map[string][]time.Duration{}, map[string][]time.Duration{}

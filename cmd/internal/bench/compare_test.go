@@ -6,7 +6,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A loss counts only if each round shows it, whether more or less of the figure is better.
+// A regression counts only if every round shows it, whether higher or lower values of the metric
+// are better.
 func TestComparisonOfVersions(t *testing.T) {
 	var all []Comparison
 	for _, round := range [][2]float64{{20, 100}, {15, 300}, {30, 100}} {

@@ -25,8 +25,8 @@ func TestACleanHistory(t *testing.T) {
 	}
 }
 
-// A checker that cannot fail is not trusted: each promise has a history that breaks it, and only
-// it.
+// A checker that cannot fail proves nothing, so each guarantee has a history that violates it and
+// no other.
 func TestViolatingHistories(t *testing.T) {
 	t.Parallel()
 	dirs, err := os.ReadDir("testdata")
@@ -120,7 +120,7 @@ func TestReadRefusesWhatIsNoHistory(t *testing.T) {
 	}
 }
 
-// Whoever waits sees the end of the attempts that follow each other, not the first failure.
+// A waiting client sees the outcome of the last attempt, not the first failure.
 func TestRetriedOutcomes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -63,7 +63,7 @@ RANDOM_DELAY=30
 	}
 }
 
-// Each line is a comment, a variable, a job or a problem, and no text is lost on the way.
+// Each line is a comment, a variable, a job or a problem, and parsing loses no text.
 func FuzzParse(f *testing.F) {
 	f.Add("MAILTO=ops\n15 2 * * mon-fri /opt/backup.sh%a\\%%b\n@daily root x\n", false)
 	f.Add("\"A B\" = 'c'\nRANDOM_DELAY=-5\n-* * * * * joe -n \\%%\n\x00 \xff\n@reboot\n", true)

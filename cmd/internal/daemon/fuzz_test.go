@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// FuzzSettings starts with any configuration file. What is wrong with it is said in one sentence,
-// which names the file or the setting.
+// FuzzSettings starts with an arbitrary configuration file. Any error is one sentence that names
+// the file or the setting.
 func FuzzSettings(f *testing.F) {
 	f.Add("repo = [\"shop.flows\"]\nname = \"alpha\"\nhttp-port = 1000\ngossip_port = 1001\nreload = true\ndrain_timeout = \"7s\"\nprovides = [\"gpu\", \"region:eu\"]")
 	f.Add("join = \"10.0.0.1:7946\"\nlimit = [\"memory=2G\"]\nresource = [\"gpu=2\", \"licence=0.5\"]\ndisk-reserve = \"1GiB\"\nblob-store = [\"s3://bucket/a\"]")

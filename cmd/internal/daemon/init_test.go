@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/modules"
 )
 
-// Other machines need the modules of the first one, and the directory in which they are.
+// Other machines need the first machine's modules and the directory that contains them.
 func TestInvitationNamesTheModules(t *testing.T) {
 	t.Parallel()
 	for want, path := range map[string][]string{

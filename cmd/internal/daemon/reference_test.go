@@ -46,7 +46,7 @@ func TestReference(t *testing.T) {
 	out.WriteString(referenceHead)
 	s := newSettings()
 	for _, g := range s.groups {
-		var only []*pflag.Flag // on the command line
+		var only []*pflag.Flag // command-line-only flags
 		for i, f := range flaghelp.Visible(g.flags) {
 			if i == 0 {
 				fmt.Fprintf(&out, "\n## %s\n", g.title)
@@ -69,7 +69,7 @@ func TestReference(t *testing.T) {
 	reference.Current(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)
 }
 
-// setting is one flag with the other ways to set it.
+// setting formats a flag and the other ways to set it.
 func setting(f *pflag.Flag) string {
 	name, usage := pflag.UnquoteUsage(f)
 	_, list := f.Value.(pflag.SliceValue)
@@ -91,7 +91,7 @@ func sentence(usage string) string {
 }
 
 func defaultOf(f *pflag.Flag) string {
-	if f.Name == "concurrency" { // of this machine
+	if f.Name == "concurrency" { // the default depends on the machine
 		return " Default: the number of processors + 4, at most 32."
 	}
 	return reference.Default(f)

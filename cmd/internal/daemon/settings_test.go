@@ -51,7 +51,7 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// TestEveryFieldHasAFlag fails when a field of the configuration can not be set.
+// TestEveryFieldHasAFlag fails if a configuration field cannot be set.
 func TestEveryFieldHasAFlag(t *testing.T) {
 	t.Parallel()
 	s := newSettings()
@@ -86,8 +86,8 @@ func TestVariablesThatNoSettingHas(t *testing.T) {
 	}
 }
 
-// What was renamed still works on the command line, in variables and in files, and says its present
-// name.
+// A renamed setting still works as a flag, as an environment variable and in files, and its current
+// name is reported.
 func TestFormerNames(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "node.toml")
@@ -116,7 +116,7 @@ func TestFormerNames(t *testing.T) {
 	}
 }
 
-// A slip in the configuration file is named with the key that may have been meant.
+// A misspelled key in the configuration file is reported with a suggestion.
 func TestAnUnknownKey(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": "unknown: the keys are"} {

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// Packages are chosen for the nodes that will install them, and no other node of the mesh can hold
-// a deployment up.
+// Packages are selected for the nodes that will install them, and no other node of the mesh can
+// block a deployment.
 func TestWhichNodesNeedPackages(t *testing.T) {
 	t.Parallel()
 	got := installTargets([]client.Node{

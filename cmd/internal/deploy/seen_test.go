@@ -13,7 +13,7 @@ import (
 func TestSomebodyElseHasDeployedMeanwhile(t *testing.T) {
 	t.Parallel()
 	ann, joe := "ann", "joe"
-	by := func(creators ...*string) (d client.Deployment) { // of versions from 3 on
+	by := func(creators ...*string) (d client.Deployment) { // versions start at 3
 		for i, creator := range creators {
 			d.Version = 3 + i
 			d.Versions = append(d.Versions, client.DeploymentVersion{Version: d.Version, CreatedBy: creator, CreatedAt: 60_000})

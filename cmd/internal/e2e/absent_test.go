@@ -2,8 +2,8 @@ package e2e
 
 import "testing"
 
-// TestPageSaysWhatIsNotThere: what the page cannot show, and what it could not do, is said, also if
-// the person has gone on meanwhile.
+// TestPageSaysWhatIsNotThere checks that the web UI reports what it cannot show and which actions
+// failed, even if the user has since navigated away.
 func TestPageSaysWhatIsNotThere(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -12,16 +12,16 @@ func TestPageSaysWhatIsNotThere(t *testing.T) {
 	m.write("questions.py", questions)
 	n := m.add("--repo", "flows", "--repo", "questions")
 	m.ready()
-	n.said("^R", "submit", "flows/hello", `"Joe"`)
+	n.expectCLI("^R", "submit", "flows/hello", `"Joe"`)
 	page := openTab(t, "http://"+n.host()+"/#/runs?q=nothing")
 	page.call("Runtime.enable", nil)
 	page.shows("No run is like this")
 	page.eval(`(() => { const f = document.getElementById("filter"); f.value = ""; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	page.shows(`"Joe"`)
 	page.eval(`(() => { const f = document.getElementById("filter"); f.value = "hello "; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
-	page.is("#/runs?q=hello", `location.hash`)
+	page.awaitEval("#/runs?q=hello", `location.hash`)
 	page.shows("Save this view")
-	page.is("hello ", `document.getElementById("filter").value`) // whoever types the next word needs the space
+	page.awaitEval("hello ", `document.getElementById("filter").value`) // the space is kept for typing the next word
 	page.eval(`location.hash = "#/compare/Rnothing"`)
 	page.shows(`run "Rnothing" does not exist`)
 	page.eval(`location.hash = "#/runs?workspace=gone"`)
@@ -30,25 +30,25 @@ func TestPageSaysWhatIsNotThere(t *testing.T) {
 	page.shows(`"Joe"`)
 
 	page.eval(`location.hash = "#/workflows/flows/hello?schedule=new"`)
-	page.is("schedule-when", `document.getElementById("schedule-when")?.focus(); document.activeElement.id`)
+	page.awaitEval("schedule-when", `document.getElementById("schedule-when")?.focus(); document.activeElement.id`)
 	page.eval(`document.getElementById("argument-0").value = "Eve"`)
 	page.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": "Enter", "code": "Enter", "text": "\r", "windowsVirtualKeyCode": 13})
-	page.is("#/schedules", `location.hash`)
+	page.awaitEval("#/schedules", `location.hash`)
 	page.eval(`location.hash = "#/runs"`)
 	page.shows(`"Joe"`)
-	page.is("1", `document.querySelectorAll(".row").length`)
+	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 
 	run := document[struct{ RunID string }](n, "submit", "questions/order", `"Ann"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/questions"`)
 	page.shows("An order of Ann")
 	page.eval(`document.querySelector(".question .dismiss").click()`)
 	page.shows("Undo")
-	n.said("", "inputs", "dismiss", run+"/i1")
+	n.expectCLI("", "inputs", "dismiss", run+"/i1")
 	page.eval(`location.hash = "#/nodes"`)
 	page.shows("Not done")
 	page.eval(`[...document.querySelectorAll(".soon button")].find((b) => b.textContent === "Close").click()`)
-	page.is("null", `String(document.querySelector(".soon"))`)
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", page.mistakes)
+	page.awaitEval("null", `String(document.querySelector(".soon"))`)
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", page.scriptErrors)
 	}
 }

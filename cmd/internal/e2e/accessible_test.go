@@ -12,12 +12,12 @@ import (
 	"testing"
 )
 
-// checkerPackage is the npm package that looks for what people with bad eyes, or without a mouse,
-// cannot use.
+// checkerPackage is the npm package that finds accessibility problems for users with low vision or
+// without a mouse.
 const checkerPackage = "axe-core@4.14.1"
 
-// accessibility returns the script of the checker.
-func accessibility(t *testing.T) string {
+// accessibilityScript returns the script of the accessibility checker.
+func accessibilityScript(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	pack := exec.Command("npm", "pack", "--silent", checkerPackage)
@@ -54,14 +54,14 @@ func accessibility(t *testing.T) string {
 	}
 }
 
-// TestEverybodyCanUseThePage looks at all pages of a busy mesh: contrasts, names for readers of the
-// screen, the order of headings and so on.
+// TestEverybodyCanUseThePage checks the accessibility of all pages of a busy mesh: contrast, screen
+// reader labels, heading order and so on.
 func TestEverybodyCanUseThePage(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
-	script := accessibility(t)
-	n := lively(t)
+	script := accessibilityScript(t)
+	n := startSampleNode(t)
 	newest := func(flow, status string) string {
 		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", flow, "--status", status, "--limit", "1")
 		if len(doc.Runs) == 0 {
@@ -76,7 +76,7 @@ func TestEverybodyCanUseThePage(t *testing.T) {
 	for view, text := range map[string]string{"runs": "export_table", "workflows": "close_month", "days": "close_month", "costs": "close_month", "settings": "Nothing is limited", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "No workflow has a trigger", "questions": "EUR back for order", "nodes": "lisbon",
 		"run/" + failed: "HTTPError", "run/" + failed + "?tab=graph": "read_page", "run/" + trained + "?tab=metrics": "fit_model · training", "log/" + failed: "read_page", "compare/" + trained: "fit_model · training"} {
 		for _, colours := range []string{"light", "dark"} {
-			page.look(1440, 900, colours)
+			page.emulate(1440, 900, colours)
 			page.eval(`location.hash = "#/` + view + `"`)
 			page.shows(text)
 			found := page.eval(`axe.run(document, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
@@ -91,8 +91,8 @@ func TestEverybodyCanUseThePage(t *testing.T) {
 		}
 	}
 	page.eval(`location.hash = "#/workflows"`)
-	page.is("1", `document.querySelector(".flow .latest a")?.parentElement.querySelectorAll("a[tabindex='0']").length`) // Tab goes on to the next workflow
+	page.awaitEval("1", `document.querySelector(".flow .latest a")?.parentElement.querySelectorAll("a[tabindex='0']").length`) // Tab moves to the next workflow
 	page.eval(`document.querySelector(".latest a[tabindex='0']").focus()`)
 	page.press("ArrowLeft", "ArrowLeft", "ArrowRight")
-	page.is("0", `document.activeElement.nextElementSibling?.tabIndex`)
+	page.awaitEval("0", `document.activeElement.nextElementSibling?.tabIndex`)
 }

@@ -2,7 +2,7 @@ package e2e
 
 import "testing"
 
-// TestPlanningOnThePage makes a schedule on the page, sees it in the next 24 hours, and pauses
+// TestPlanningOnThePage creates a schedule in the web UI, finds it in the next 24 hours, and pauses
 // everything for maintenance.
 func TestPlanningOnThePage(t *testing.T) {
 	slow(t)
@@ -21,7 +21,7 @@ func TestPlanningOnThePage(t *testing.T) {
 		page.eval(`(() => { const f = document.getElementById("` + id + `"); f.value = "` + text + `"; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	}
 	press := func(text string) {
-		page.is("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`"); b?.click(); return Boolean(b); })()`)
+		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`"); b?.click(); return Boolean(b); })()`)
 	}
 	write("schedule-when", "3h")
 	press("Create the schedule")
@@ -31,20 +31,20 @@ func TestPlanningOnThePage(t *testing.T) {
 	page.shows(`@workflow(every="3h")`)
 	press("Create the schedule")
 	page.shows("Next 24 hours", "greetings", "every 3 h")
-	page.is("8", `document.querySelectorAll(".lane i").length`)
-	n.said("(?s)flows/hello.*every 3h", "schedules", "inspect", "greetings")
+	page.awaitEval("8", `document.querySelectorAll(".lane i").length`)
+	n.expectCLI("(?s)flows/hello.*every 3h", "schedules", "inspect", "greetings")
 	page.eval(`document.querySelector(".schedule button").click()`)
 	page.shows("Change")
 	page.eval(`(() => { const f = document.querySelector(".times input"); f.value = "6h"; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	press("Save")
 	page.shows("every 6 h")
-	n.said("(?s)every 6h", "schedules", "inspect", "greetings")
+	n.expectCLI("(?s)every 6h", "schedules", "inspect", "greetings")
 	press("Pause all")
 	page.shows("The workspace default is paused")
 	press("Delete")
 	press("Now")
 	page.shows("Nothing is scheduled")
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", page.mistakes)
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", page.scriptErrors)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// keeping makes assets and passes them on.
-const keeping = `
+// keepingModule is a module that creates assets and passes them on.
+const keepingModule = `
 from pathlib import Path
 
 import coflux as cf
@@ -66,7 +66,7 @@ def smuggle(key):
     return _context.current().ask("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
 `
 
-// assetsMade are those that a run's executions have made, by name.
+// assetsMade returns the assets that a run's executions created, by name.
 func assetsMade(run *client.Run) map[string]string {
 	made := map[string]string{}
 	for _, s := range run.Steps {
@@ -81,14 +81,14 @@ func assetsMade(run *client.Run) map[string]string {
 	return made
 }
 
-// TestAssets has assets of many files made, passed between nodes and taken apart, read and
-// downloaded through any node: when the node that made them is gone, when the run that made them is
-// packed, and after the whole mesh has started again.
+// TestAssets creates multi-file assets, passes them between nodes and splits them. It reads and
+// downloads them through any node after the node that created them is gone, after their run is
+// packed, and after the whole mesh has restarted.
 func TestAssets(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("keeping.py", keeping)
+	m.write("keeping.py", keepingModule)
 	for range 3 {
 		m.add("--repo", "keeping", "--archive-after", "1s")
 	}
@@ -110,11 +110,11 @@ func TestAssets(t *testing.T) {
 		doc.Entries["two.txt"].BlobKey != doc.Entries["all/d1/f1.txt"].BlobKey || doc.Entries["one.txt"].Metadata["type"] != "text/plain" {
 		t.Errorf("%+v", doc)
 	}
-	n.said(`Name: again\nMatched 2 of 62 entries.\nPath +Size +Type +Blob key\none.txt +8 bytes +text/plain`, "assets", "inspect", made["again"], "--match", "*")
-	n.said(`reading \{"asset": "\w+", "name": "again", "files": 62, `, "logs", id)
+	n.expectCLI(`Name: again\nMatched 2 of 62 entries.\nPath +Size +Type +Blob key\none.txt +8 bytes +text/plain`, "assets", "inspect", made["again"], "--match", "*")
+	n.expectCLI(`reading \{"asset": "\w+", "name": "again", "files": 62, `, "logs", id)
 
-	m.nodes[1].killed()
-	m.downloads(m.nodes[2], made["first"], "first", files)
+	m.nodes[1].hardKill()
+	m.checkAssetDownload(m.nodes[2], made["first"], "first", files)
 	m.nodes[1].start()
 	m.ready()
 	await(t, waitTimeout, func() string {
@@ -124,29 +124,29 @@ func TestAssets(t *testing.T) {
 		return ""
 	})
 	for _, n := range m.nodes {
-		n.stopped()
+		n.gracefulStop()
 	}
 	for _, n := range m.nodes {
 		n.start()
 	}
 	m.ready()
-	m.downloads(m.nodes[1], made["first"], "first", files)
-	m.assetOddities(n, doc.Entries["one.txt"].BlobKey)
+	m.checkAssetDownload(m.nodes[1], made["first"], "first", files)
+	m.checkAssetEdgeCases(n, doc.Entries["one.txt"].BlobKey)
 }
 
-// assetOddities are assets of one file, of no file, and that are not there.
-func (m *mesh) assetOddities(n *node, key string) {
+// checkAssetEdgeCases checks single-file, empty and missing assets.
+func (m *mesh) checkAssetEdgeCases(n *node, key string) {
 	t := m.t
 	for _, text := range []string{"one", "two", "one"} {
-		run := n.said(`^R`, "submit", "keeping/single", fmt.Sprintf("%q", text))
-		n.said(`^\{"asset": "\w+", "name": null, "files": 1, "bytes": 3\}\n$`, "runs", "result", run)
+		run := n.expectCLI(`^R`, "submit", "keeping/single", fmt.Sprintf("%q", text))
+		n.expectCLI(`^\{"asset": "\w+", "name": null, "files": 1, "bytes": 3\}\n$`, "runs", "result", run)
 	}
 	o := n.cli("submit", "keeping/unknown", `"Anothing"`)
 	if o.status == 0 || !strings.Contains(o.stdout+o.stderr, "get_asset_error: not_found: asset Anothing does not exist") {
 		t.Error(o)
 	}
 	if o := n.cli("submit", "keeping/smuggle", `"`+key+`"`); o.status != 0 {
-		t.Error(o) // of a blob that is there
+		t.Error(o) // the blob exists
 	}
 	if o := n.cli("submit", "keeping/smuggle", `"`+strings.Repeat("0", 64)+`"`); o.status == 0 || !strings.Contains(o.stdout+o.stderr, "blob not found") {
 		t.Error(o)
@@ -158,12 +158,12 @@ func (m *mesh) assetOddities(n *node, key string) {
 	}
 }
 
-// downloads writes an asset of make's into a directory, twice.
-func (m *mesh) downloads(n *node, id, name string, files int) {
+// checkAssetDownload downloads an asset created by make into a directory, twice.
+func (m *mesh) checkAssetDownload(n *node, id, name string, files int) {
 	t := m.t
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "new", "dir")
-	n.said(fmt.Sprintf(`(?s)^Downloading %d files \(\d+ bytes\)\.\.\.\n  d0/f0.txt \(8 bytes\)\n.*\nDownload complete\.`, files), "assets", "download", id, "--to", dir)
+	n.expectCLI(fmt.Sprintf(`(?s)^Downloading %d files \(\d+ bytes\)\.\.\.\n  d0/f0.txt \(8 bytes\)\n.*\nDownload complete\.`, files), "assets", "download", id, "--to", dir)
 	for i := range files {
 		text, err := os.ReadFile(filepath.Join(dir, fmt.Sprintf("d%d/f%d.txt", i%7, i)))
 		if err != nil || string(text) != fmt.Sprintf("%s %d\n", name, i) {
@@ -184,5 +184,5 @@ func (m *mesh) downloads(n *node, id, name string, files int) {
 	if text, err := os.ReadFile(filepath.Join(dir, "d0/f0.txt")); err != nil || string(text) != name+" 0\n" {
 		t.Errorf("%q %v", text, err)
 	}
-	n.said(`^Nothing to download`, "assets", "download", id, "--match", "nothing*")
+	n.expectCLI(`^Nothing to download`, "assets", "download", id, "--match", "nothing*")
 }

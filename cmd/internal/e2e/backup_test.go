@@ -10,13 +10,13 @@ import (
 	"testing"
 )
 
-// TestBackup saves a mesh while it works, twice, ends it with kill -9, and goes on in a new one
-// that is made of the backups.
+// TestBackup takes two backups of a working mesh, stops it with kill -9, and continues in a new
+// mesh restored from the backups.
 func TestBackup(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("keeping.py", keeping)
+	m.write("keeping.py", keepingModule)
 	for range 3 {
 		m.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
 	}
@@ -29,8 +29,8 @@ func TestBackup(t *testing.T) {
 		token := fmt.Sprintf("before%d", i)
 		want[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	made := n.said("^R", "submit", "keeping/pass_on", "40", `"first"`)
-	keyed, err := m.triggerWith(t.Context(), m.nodes, "the key", "single", "keyed", "")
+	made := n.expectCLI("^R", "submit", "keeping/pass_on", "40", `"first"`)
+	keyed, err := m.submitWithKey(t.Context(), m.nodes, "the key", "single", "keyed", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,9 +41,9 @@ func TestBackup(t *testing.T) {
 		}
 		return ""
 	})
-	n.said(`(?s)^Saved .*Runs: \d+, and 8 archived`, "backup", "save", one)
+	n.expectCLI(`(?s)^Saved .*Runs: \d+, and 8 archived`, "backup", "save", one)
 	held := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
-	m.begun("held")
+	m.awaitStart("held")
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	load.Go(func() {
@@ -56,16 +56,16 @@ func TestBackup(t *testing.T) {
 	if got := m.value(m.nodes[2], last); compact(got) != want[last] {
 		t.Errorf("%s", got)
 	}
-	m.nodes[1].said(`(?s)^Saved .*Builds on: \w+ \(one.backup\)`, "backup", "save", two, "--base", one)
+	m.nodes[1].expectCLI(`(?s)^Saved .*Builds on: \w+ \(one.backup\)`, "backup", "save", two, "--base", one)
 	cancel()
 	load.Wait()
-	backupFiles(t, n, one, two)
+	checkBackupFiles(t, n, one, two)
 	for _, n := range m.nodes {
-		n.killed()
+		n.hardKill()
 	}
 
 	again := newMesh(t)
-	again.write("keeping.py", keeping)
+	again.write("keeping.py", keepingModule)
 	dir := filepath.Join(again.dir, "n1")
 	if o := n.cli("backup", "restore", two, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was called one.backup: name it too") {
 		t.Error(o)
@@ -73,28 +73,28 @@ func TestBackup(t *testing.T) {
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("what could not be restored left a directory")
 	}
-	n.said(`^Restored into `, "backup", "restore", one, two, "--data-dir", dir) // the newer one gives the state
+	n.expectCLI(`^Restored into `, "backup", "restore", one, two, "--data-dir", dir) // the state comes from the newer one
 	if o := n.cli("backup", "restore", two, one, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "is not empty") {
 		t.Error(o)
 	}
-	again.open("held")
+	again.openGate("held")
 	for range 3 {
 		again.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
 	}
 	again.ready()
-	again.nodes[1].said("^Resumed", "resume") // what ran is only tried again now
+	again.nodes[1].expectCLI("^Resumed", "resume") // interrupted work is retried only now
 	for _, n := range again.nodes {
 		for run, value := range want {
 			if got := compact(again.value(n, run)); got != value {
 				t.Errorf("%s says of run %s: %s, want %s", n.name, run, got, value)
 			}
 		}
-		again.downloads(n, assetsMade(again.document(n, made))["first"], "first", 40)
+		again.checkAssetDownload(n, assetsMade(again.document(n, made))["first"], "first", 40)
 		if got := compact(again.value(n, held)); got != `"held"` {
 			t.Errorf("what ran gave %s", got)
 		}
 	}
-	if run, err := again.triggerWith(t.Context(), again.nodes, "the key", "single", "keyed", ""); err != nil || run != keyed {
+	if run, err := again.submitWithKey(t.Context(), again.nodes, "the key", "single", "keyed", ""); err != nil || run != keyed {
 		t.Errorf("the key gives run %s, want %s: %v", run, keyed, err)
 	}
 	if got := compact(again.value(again.nodes[2], again.submit(again.nodes[1], "parent", "after", ""))); got != `["after","after.1"]` {
@@ -102,10 +102,10 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// backupFiles are what the commands say of good and bad ones.
-func backupFiles(t *testing.T, n *node, one, two string) {
+// checkBackupFiles checks the output of commands for valid and invalid backup files.
+func checkBackupFiles(t *testing.T, n *node, one, two string) {
 	t.Helper()
-	n.said(`(?s)Blobs: \d+, of which \d+ are in the file .*Builds on: `, "backup", "inspect", two)
+	n.expectCLI(`(?s)Blobs: \d+, of which \d+ are in the file .*Builds on: `, "backup", "inspect", two)
 	if doc := document[struct{ Blobs, Stored, PackedRuns int }](n, "backup", "inspect", one); doc.PackedRuns != 8 || doc.Blobs != doc.Stored || doc.Blobs < 40 {
 		t.Errorf("%+v", doc)
 	}

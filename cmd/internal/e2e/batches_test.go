@@ -19,7 +19,8 @@ def inverses():
     return inverse.map(range(10), chunksize=2)
 `
 
-// TestItemsThatFailInBatches are counted where the steps are shown, and get steps of their own.
+// TestItemsThatFailInBatches checks that failed items are counted in the list of steps, and get
+// steps of their own.
 func TestItemsThatFailInBatches(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -28,13 +29,13 @@ func TestItemsThatFailInBatches(t *testing.T) {
 	m.write("batched.py", batched)
 	n := m.add("--repo", "batched")
 	m.ready()
-	run := submitted(n, "batched/inverses")
+	run := submitNoWait(n, "batched/inverses")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("The same error in 2 of 10 inverse calls, first in inverse(0)", "× 10 in 7 steps · 2 items failed")
-	n.said("2 items failed within batches", "runs", "inspect", run, "--no-wait")
+	n.expectCLI("2 items failed within batches", "runs", "inspect", run, "--no-wait")
 	page.eval(`window.confirm = (text) => { window.asked = text; return false; }; document.querySelector(".actions .primary").click()`)
-	page.is("true", `/5 steps that succeeded will run once more/.test(window.asked)`)
-	n.said("", "submit", "batched/inverses", "--delay", "3600", "--no-wait")
+	page.awaitEval("true", `/5 steps that succeeded will run once more/.test(window.asked)`)
+	n.expectCLI("", "submit", "batched/inverses", "--delay", "3600", "--no-wait")
 	page.eval(`location.hash = "#/schedules"`)
 	page.shows("inverses (once)")
 }
@@ -62,11 +63,11 @@ func TestRepairOfAnItemInTheWebUI(t *testing.T) {
 	m.write("batched.py", durableBatches)
 	n := m.add("--repo", "batched")
 	m.ready()
-	page := openTab(t, "http://"+n.host()+"/#/run/"+submitted(n, "batched/inverses"))
+	page := openTab(t, "http://"+n.host()+"/#/run/"+submitNoWait(n, "batched/inverses"))
 	click := func(label string) {
 		t.Helper()
 		button := fmt.Sprintf(`[...document.querySelectorAll("button")].find((b) => b.textContent === %q && !b.disabled)`, label)
-		page.is("true", "!!"+button)
+		page.awaitEval("true", "!!"+button)
 		page.eval(button + ".click()")
 	}
 	page.shows("In inverse(0), step 5")
@@ -75,7 +76,7 @@ func TestRepairOfAnItemInTheWebUI(t *testing.T) {
 	click("Show the step")
 	page.shows("item 1 of a map, first called in step 2")
 	click("Hand in the result…")
-	page.is("true", `!!document.getElementById("repair-result")`)
+	page.awaitEval("true", `!!document.getElementById("repair-result")`)
 	page.eval(`{ const input = document.getElementById("repair-result"); input.value = "100"; input.dispatchEvent(new Event("input")) }`)
 	click("Hand it in")
 	page.shows("Completed in", "127", "× 6 in 5 steps")

@@ -10,15 +10,15 @@ import (
 	"testing"
 )
 
-// TestPageBelowAPath: behind a proxy that has the mesh below a path, the page, its logins, its live
-// streams and the command line work.
+// TestPageBelowAPath checks that the web UI, its logins, its live streams and the CLI work behind a
+// proxy that serves the mesh under a path prefix.
 func TestPageBelowAPath(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
 	n := m.add("--repo", "flows", "--behind-proxy", "127.0.0.1", "--new-mesh")
-	m.secured(n.says(`admin token: +(\S+)`))
+	m.useHTTPS(n.awaitLog(`admin token: +(\S+)`))
 	n.client.Base = "http://" + n.host()
 	m.ready()
 	proxy := http.StripPrefix("/flows", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
@@ -30,13 +30,13 @@ func TestPageBelowAPath(t *testing.T) {
 	t.Cleanup(encrypted.Close)
 	m.write("secret", "secret\n")
 	port := startProvider(m, encrypted.URL+"/flows/")
-	n.said("have access now", "issuers", "add", "http://localhost:"+port+"/", "--client-id", "web", "--client-secret-file", filepath.Join(m.code, "secret"), "--grant", "submit if email=test-user2@example.com")
+	n.expectCLI("have access now", "issuers", "add", "http://localhost:"+port+"/", "--client-id", "web", "--client-secret-file", filepath.Join(m.code, "secret"), "--grant", "submit if email=test-user2@example.com")
 
 	page := openTab(t, encrypted.URL+"/flows/", "--ignore-certificate-errors")
 	page.login("test-user2", port)
 	page.shows("Log out")
-	page.is("/flows/", "location.pathname")
-	run := n.said("^R", "--host", plain.URL+"/flows/", "submit", "flows/hello", `"Joe"`)
+	page.awaitEval("/flows/", "location.pathname")
+	run := n.expectCLI("^R", "--host", plain.URL+"/flows/", "submit", "flows/hello", `"Joe"`)
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.shows("Hello, Joe!")
 	page.eval(`document.querySelector("a[href^=docs]").click()`)
@@ -48,5 +48,5 @@ func TestPageBelowAPath(t *testing.T) {
 	}
 	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
 	page.shows("Programs and containers › Containers")
-	page.is("/flows/docs/programs", `new URL(document.querySelector(".results a").href).pathname`)
+	page.awaitEval("/flows/docs/programs", `new URL(document.querySelector(".results a").href).pathname`)
 }

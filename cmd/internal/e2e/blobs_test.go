@@ -12,12 +12,13 @@ import (
 	"time"
 )
 
-// blobFile is where a node keeps a blob.
+// blobFile returns the path at which the node stores a blob.
 func (n *node) blobFile(key string) string {
 	return filepath.Join(n.dir, "blobs", key[:2], key[2:4], key[4:])
 }
 
-// randomFile makes a file of which nobody has a part yet; it gives its key.
+// randomFile creates a file with random content that no node has any part of, and returns its blob
+// key.
 func randomFile(t *testing.T, path string, mib int) (key string) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -36,8 +37,8 @@ func randomFile(t *testing.T, path string, mib int) (key string) {
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// TestBlobFaults has a holder killed while a file is copied to it, and a writer while it writes;
-// bits that rot on a holder are never given out.
+// TestBlobFaults kills a replica holder while a file is copied to it, and a writer while it writes.
+// It also checks that a corrupted copy is never served.
 func TestBlobFaults(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -45,24 +46,24 @@ func TestBlobFaults(t *testing.T) {
 	n1, n2, n3 := m.nodes[0], m.nodes[1], m.nodes[2]
 	file := filepath.Join(t.TempDir(), "file")
 
-	// A holder that dies in the middle: the others have it, and it is complete.
+	// A holder dies during the copy: the other nodes have the complete blob.
 	key := randomFile(t, file, 150)
-	put := n1.cliStarted("blobs", "put", file)
-	n2.writing()
-	n2.killed()
+	put := n1.startCLI("blobs", "put", file)
+	n2.awaitBlobWrite()
+	n2.hardKill()
 	if o := put(); o.status != 0 || o.stdout != key+"\n" {
 		t.Error(o)
 	}
-	n3.same(key, file)
+	n3.checkBlob(key, file)
 	n2.start()
 	m.ready()
-	n2.same(key, file)
+	n2.checkBlob(key, file)
 
-	// The writer dies in the middle: nobody has a part of it; once more gives the whole.
+	// The writer dies during the write: no node keeps a partial blob, and a retry stores all of it.
 	key = randomFile(t, file, 151)
-	put = n1.cliStarted("blobs", "put", file)
-	n1.writing()
-	n1.killed()
+	put = n1.startCLI("blobs", "put", file)
+	n1.awaitBlobWrite()
+	n1.hardKill()
 	if o := put(); o.status == 0 {
 		t.Errorf("stored by a node that was killed: %s", o)
 	}
@@ -76,9 +77,9 @@ func TestBlobFaults(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(n1.dir, "blobs", "tmp", "*")); len(left) > 0 {
 		t.Errorf("what was half written stays: %v", left)
 	}
-	n1.said("^"+key, "blobs", "put", file)
+	n1.expectCLI("^"+key, "blobs", "put", file)
 
-	// Bits that rot: what is given is whole, and the copy too afterwards.
+	// Bit rot: the served blob is intact, and the corrupted copy is repaired.
 	for _, n := range m.nodes {
 		path := n.blobFile(key)
 		whole, err := os.ReadFile(path)
@@ -90,15 +91,15 @@ func TestBlobFaults(t *testing.T) {
 		if err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, rotten, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		n.same(key, file)
+		n.checkBlob(key, file)
 		if again, err := os.ReadFile(path); err != nil || !bytes.Equal(again, whole) {
 			t.Errorf("%s was not mended: %v", n.name, err)
 		}
 	}
 }
 
-// writing waits until a node has begun to write a blob.
-func (n *node) writing() {
+// awaitBlobWrite waits until the node has started writing a blob.
+func (n *node) awaitBlobWrite() {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		files, _ := filepath.Glob(filepath.Join(n.dir, "blobs", "tmp", "*"))
@@ -111,8 +112,8 @@ func (n *node) writing() {
 	})
 }
 
-// same holds what a node gives against a file.
-func (n *node) same(key, file string) {
+// checkBlob compares the blob that the node serves with a file.
+func (n *node) checkBlob(key, file string) {
 	n.m.t.Helper()
 	got := filepath.Join(n.m.t.TempDir(), "got")
 	if o := n.cli("blobs", "get", key, "-o", got); o.status != 0 {
@@ -126,8 +127,8 @@ func (n *node) same(key, file string) {
 	}
 }
 
-// cliStarted begins a command and gives a function that waits for its end.
-func (n *node) cliStarted(args ...string) func() output {
+// startCLI starts a command and returns a function that waits for it to exit.
+func (n *node) startCLI(args ...string) func() output {
 	done := make(chan output, 1)
 	go func() {
 		done <- exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)

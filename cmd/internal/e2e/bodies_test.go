@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// flows is the module that the nodes of a mesh serve. Each body writes a line at its start and at
-// its end, outside the engine, with the token that its caller gave it. A gate is a file that a body
-// waits for.
+// flows is the module that the nodes of a mesh serve. Each task body records its start and its end
+// outside the engine, with the token that its caller passed. A gate is a file that a body waits
+// for.
 const flows = `
 import json, os, subprocess, time
 from coflux import suspense, task, workflow, _context
@@ -217,7 +217,7 @@ def fails(word):
     deeper()
 `
 
-// effect is one line of a body.
+// effect is one line recorded by a task body.
 type effect struct {
 	Event     string `json:"event"` // start | read | end
 	Token     string `json:"token"`
@@ -225,18 +225,18 @@ type effect struct {
 	PID       int    `json:"pid"`
 	Boot      string `json:"boot"`
 	Mono      int64  `json:"mono"`            // CLOCK_BOOTTIME, nanoseconds
-	Child     string `json:"child,omitempty"` // whose value was read
+	Child     string `json:"child,omitempty"` // the child whose value was read
 	Value     string `json:"value,omitempty"`
 }
 
-// effects reads what the bodies of a mesh have written until now.
+// effects returns the lines that the task bodies of the mesh have recorded so far.
 func (m *mesh) effects() (all []effect) {
 	m.t.Helper()
 	data, err := os.ReadFile(filepath.Join(m.code, "effects"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.t.Fatal(err)
 	}
-	data = data[:bytes.LastIndexByte(data, '\n')+1] // the last line may be being written
+	data = data[:bytes.LastIndexByte(data, '\n')+1] // the last line may be incomplete
 	for lines := bufio.NewScanner(bytes.NewReader(data)); lines.Scan(); {
 		var e effect
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
@@ -247,7 +247,7 @@ func (m *mesh) effects() (all []effect) {
 	return all
 }
 
-// started counts the bodies that were begun for each token, and ended those that came to their end.
+// counts returns, for each token, how many task bodies have started and how many have finished.
 func (m *mesh) counts() (started, ended map[string]int) {
 	started, ended = map[string]int{}, map[string]int{}
 	for _, e := range m.effects() {
@@ -261,8 +261,8 @@ func (m *mesh) counts() (started, ended map[string]int) {
 	return started, ended
 }
 
-// begun waits for the body of a token to begin and returns its first line.
-func (m *mesh) begun(token string) (line effect) {
+// awaitStart waits for the task body with the given token to start, and returns its first line.
+func (m *mesh) awaitStart(token string) (line effect) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		for _, e := range m.effects() {
@@ -276,16 +276,16 @@ func (m *mesh) begun(token string) (line effect) {
 	return line
 }
 
-// open lets bodies pass a gate.
-func (m *mesh) open(gate string) {
+// openGate releases the task bodies that wait at a gate.
+func (m *mesh) openGate(gate string) {
 	m.t.Helper()
 	if err := os.WriteFile(filepath.Join(m.code, "gate-"+gate), nil, 0o600); err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-// where is the node on which a body runs, by its boot mark "node id/boot".
-func (m *mesh) where(e effect) *node {
+// nodeOfEffect returns the node that runs a task body, based on its boot mark "node id/boot".
+func (m *mesh) nodeOfEffect(e effect) *node {
 	m.t.Helper()
 	id, _, _ := strings.Cut(e.Boot, "/")
 	for _, n := range m.nodes {

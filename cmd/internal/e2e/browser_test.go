@@ -37,11 +37,11 @@ func chromium(t *testing.T) string {
 
 // tab is a page in a headless browser, driven by the DevTools protocol.
 type tab struct {
-	t    *testing.T
-	conn *websocket.Conn
-	asks int
-	// mistakes are the exceptions of scripts, once Runtime.enable was called.
-	mistakes []string
+	t             *testing.T
+	conn          *websocket.Conn
+	lastRequestID int
+	// scriptErrors holds the exceptions thrown by scripts since Runtime.enable was called.
+	scriptErrors []string
 }
 
 func openTab(t *testing.T, url string, flags ...string) *tab {
@@ -72,7 +72,8 @@ func openTab(t *testing.T, url string, flags ...string) *tab {
 	return &tab{t: t, conn: conn}
 }
 
-// pageSocket asks the browser where its page is driven; "" while it is not there yet.
+// pageSocket returns the DevTools WebSocket URL of the browser's page, or "" if it is not available
+// yet.
 func pageSocket(portFile, url string) string {
 	content, err := os.ReadFile(portFile)
 	if err != nil {
@@ -96,13 +97,14 @@ func pageSocket(portFile, url string) string {
 	return ""
 }
 
-// call has the browser do something. What its page complains about meanwhile is kept in mistakes.
+// call invokes a DevTools method. Errors that the page reports in the meantime are added to
+// scriptErrors.
 func (b *tab) call(method string, params map[string]any) json.RawMessage {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), waitTimeout)
 	defer cancel()
-	b.asks++
-	if err := wsjson.Write(ctx, b.conn, map[string]any{"id": b.asks, "method": method, "params": params}); err != nil {
+	b.lastRequestID++
+	if err := wsjson.Write(ctx, b.conn, map[string]any{"id": b.lastRequestID, "method": method, "params": params}); err != nil {
 		b.t.Fatal(err)
 	}
 	for {
@@ -117,18 +119,18 @@ func (b *tab) call(method string, params map[string]any) json.RawMessage {
 		}
 		switch {
 		case answer.Method == "Runtime.exceptionThrown":
-			b.mistakes = append(b.mistakes, string(answer.Params))
-		case answer.ID == b.asks && answer.Error != nil && strings.Contains(answer.Error.Message, "navigated"):
-			return json.RawMessage("{}") // the expression, or one before it, has led to another page
-		case answer.ID == b.asks && answer.Error != nil:
+			b.scriptErrors = append(b.scriptErrors, string(answer.Params))
+		case answer.ID == b.lastRequestID && answer.Error != nil && strings.Contains(answer.Error.Message, "navigated"):
+			return json.RawMessage("{}") // this or an earlier expression navigated away
+		case answer.ID == b.lastRequestID && answer.Error != nil:
 			b.t.Fatalf("%s: %s", method, answer.Error.Message)
-		case answer.ID == b.asks:
+		case answer.ID == b.lastRequestID:
 			return answer.Result
 		}
 	}
 }
 
-// eval runs an expression in the page and gives the text that it yields.
+// eval evaluates an expression in the page and returns the result as a string.
 func (b *tab) eval(expression string) string {
 	b.t.Helper()
 	var answer struct {
@@ -144,7 +146,7 @@ func (b *tab) eval(expression string) string {
 	return fmt.Sprint(answer.Result.Value)
 }
 
-// shows waits until the page shows all of the texts.
+// shows waits until the page shows all of the strings.
 func (b *tab) shows(texts ...string) {
 	b.t.Helper()
 	await(b.t, waitTimeout, func() string {
@@ -164,11 +166,11 @@ func TestPageInABrowser(t *testing.T) {
 	chromium(t)
 	m := newMesh(t)
 	m.write("questions.py", questions)
-	m.write("keeping.py", keeping)
+	m.write("keeping.py", keepingModule)
 	m.write("query.py", query)
 	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "keeping", "--repo", "query")
 	m.ready()
-	run := n.said("^R", "submit", "flows/hello", `"<b>Joe</b>"`)
+	run := n.expectCLI("^R", "submit", "flows/hello", `"<b>Joe</b>"`)
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("hello", `"<b>Joe</b>"`)
 	page.eval(`location.hash = "#/runs?q=failed"`)
@@ -180,12 +182,12 @@ func TestPageInABrowser(t *testing.T) {
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.shows("hello", "Hello, <b>Joe</b>!")
 	page.eval(`location.hash = "#/workflows/flows/hello"`)
-	page.is("name required", `document.getElementById("argument-0")?.labels[0].innerText`)
+	page.awaitEval("name required", `document.getElementById("argument-0")?.labels[0].innerText`)
 	page.eval(`document.getElementById("argument-0").value = '"Eve"'; document.querySelector("form button").click()`)
 	page.shows("Hello, Eve!")
-	page.repeats(n)
-	page.answers(n)
-	page.lists(n)
+	page.checkRunAgainForm(n)
+	page.checkPrompts(n)
+	page.checkAssetList(n)
 }
 
 const query = `
@@ -196,12 +198,12 @@ def query(sql: str, limit: int | None = 100, note: str = "none"):
     return f"{sql!r} {limit} {note!r}"
 `
 
-// repeats runs a workflow again with the form, which keeps the arguments that nobody has edited.
-func (b *tab) repeats(n *node) {
+// checkRunAgainForm runs a workflow again through the form, which preserves unedited arguments.
+func (b *tab) checkRunAgainForm(n *node) {
 	b.t.Helper()
-	run := n.said("^R", "submit", "query/query", "--arg", "sql=select 1\nfrom t", "--arg", "limit=null", "--arg", "note=")
+	run := n.expectCLI("^R", "submit", "query/query", "--arg", "sql=select 1\nfrom t", "--arg", "limit=null", "--arg", "note=")
 	b.eval(`location.hash = "#/workflows/query/query?like=` + run + `"`)
-	b.is("select 1\nfrom t", `document.querySelector("textarea#argument-0")?.value`)
+	b.awaitEval("select 1\nfrom t", `document.querySelector("textarea#argument-0")?.value`)
 	b.eval(`document.querySelector("form button.primary").click()`)
 	b.shows("Completed in", `'select 1\\nfrom t' None ''`)
 	if b.eval(`location.hash`) == "#/run/"+run {
@@ -209,7 +211,7 @@ func (b *tab) repeats(n *node) {
 	}
 }
 
-// TestFirstStepsInABrowser does what the page of an empty mesh says.
+// TestFirstStepsInABrowser follows the instructions in the web UI of an empty mesh.
 func TestFirstStepsInABrowser(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -230,10 +232,10 @@ func TestFirstStepsInABrowser(t *testing.T) {
 	})
 }
 
-// lists has the page list the files of assets, and follow a link to one.
-func (b *tab) lists(n *node) {
+// checkAssetList lists the files of assets in the web UI, and follows a link to one.
+func (b *tab) checkAssetList(n *node) {
 	b.t.Helper()
-	run := n.said("^R", "submit", "keeping/pass_on", "3", `"<i>n</i>"`)
+	run := n.expectCLI("^R", "submit", "keeping/pass_on", "3", `"<i>n</i>"`)
 	b.eval(`location.hash = "#/run/` + run + `"`)
 	b.shows(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
 	await(b.t, waitTimeout, func() string {
@@ -252,8 +254,8 @@ func (b *tab) lists(n *node) {
 	})
 }
 
-// answers has the page answer what a run asks, and dismiss what another one does.
-func (b *tab) answers(n *node) {
+// checkPrompts answers one run's prompt in the web UI, and dismisses another's.
+func (b *tab) checkPrompts(n *node) {
 	b.t.Helper()
 	ask := func() string {
 		return document[struct{ RunID string }](n, "submit", "questions/order", `"<i>Joe</i>"`, "--no-wait").RunID
@@ -279,5 +281,5 @@ func (b *tab) answers(n *node) {
 		return ""
 	})
 	b.shows("No run waits for an answer")
-	n.said(`Status: dismissed`, "inputs", "inspect", second+"/i1")
+	n.expectCLI(`Status: dismissed`, "inputs", "inspect", second+"/i1")
 }

@@ -18,8 +18,8 @@ func (n *node) cli(args ...string) output {
 	return exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host(), "COFLUX_TOKEN=" + n.m.token}, waitTimeout, "coflux", args...)
 }
 
-// said checks what a command said on stdout, and its exit status 0.
-func (n *node) said(want string, args ...string) string {
+// expectCLI runs a command and checks that it exits with status 0 and that its stdout matches want.
+func (n *node) expectCLI(want string, args ...string) string {
 	n.m.t.Helper()
 	o := n.cli(args...)
 	if o.status != 0 || !regexp.MustCompile(want).MatchString(o.stdout) {
@@ -38,7 +38,7 @@ func document[T any](n *node, args ...string) (doc T) {
 	return doc
 }
 
-// TestByHand does on one node what README says.
+// TestByHand follows the README on one node.
 func TestByHand(t *testing.T) {
 	t.Parallel()
 	examples, err := filepath.Abs("../../../examples")
@@ -49,19 +49,19 @@ func TestByHand(t *testing.T) {
 	n := m.add("--path", examples, "--repo", "example1.repo", "--repo", "flows")
 	m.ready()
 
-	run := n.said(`^R\w+\n$`, "workflow.run", "example1.repo", "my_workflow", `"Joe"`)
-	n.said(`^R\w+\n$`, "submit", "example1.repo/my_workflow", `"Joe"`)
-	n.said(`^null\n$`, "runs", "result", run)
-	n.said(`(?m)^`+run+` +example1\.repo/my_workflow .* completed +2$`, "runs", "list")
-	n.said(`^● 1:1 `, "runs", "inspect", "--wait", run)
-	n.said(`(?m) STDOUT  ?Hello, Joe!$`, "logs", run)
-	await(t, waitTimeout, func() string { // a slot is given back when the process is gone
+	run := n.expectCLI(`^R\w+\n$`, "workflow.run", "example1.repo", "my_workflow", `"Joe"`)
+	n.expectCLI(`^R\w+\n$`, "submit", "example1.repo/my_workflow", `"Joe"`)
+	n.expectCLI(`^null\n$`, "runs", "result", run)
+	n.expectCLI(`(?m)^`+run+` +example1\.repo/my_workflow .* completed +2$`, "runs", "list")
+	n.expectCLI(`^● 1:1 `, "runs", "inspect", "--wait", run)
+	n.expectCLI(`(?m) STDOUT  ?Hello, Joe!$`, "logs", run)
+	await(t, waitTimeout, func() string { // a slot is released when the process exits
 		if o := n.cli("nodes"); !regexp.MustCompile(`(?m)^n1 \* +127\.0\.0\.1:\d+ +leader +alive +\S+ +0/\d+ +cpu 0/.+ +example1\.repo, flows$`).MatchString(o.stdout) {
 			return "coflux nodes: " + o.String()
 		}
 		return ""
 	})
-	n.said(`(?m)^example1\.repo\n  my_workflow\(name\)$`, "manifests", "inspect")
+	n.expectCLI(`(?m)^example1\.repo\n  my_workflow\(name\)$`, "manifests", "inspect")
 
 	doc := document[struct {
 		Steps map[string]struct {
@@ -75,10 +75,10 @@ func TestByHand(t *testing.T) {
 	m.byHandWatched(n)
 	m.byHandJSON(n, run)
 	m.byHandFailures(n)
-	n.stopped()
+	n.gracefulStop()
 }
 
-// byHandWatched follows a run that goes on, and cancels another one.
+// byHandWatched follows a run in progress, and cancels another one.
 func (m *mesh) byHandWatched(n *node) {
 	t := m.t
 	t.Helper()
@@ -93,7 +93,7 @@ func (m *mesh) byHandWatched(n *node) {
 	if o := n.cli("runs", "result", run); o.status != 1 || !strings.HasPrefix(o.stderr, "no result yet\n") {
 		t.Errorf("the result of a run that goes on: %s", o)
 	}
-	m.open("talk")
+	m.openGate("talk")
 	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "end a") {
 			return "logs -f does not show the last line"
@@ -101,15 +101,15 @@ func (m *mesh) byHandWatched(n *node) {
 		return ""
 	})
 	follow.kill(t)
-	n.said(`^● 1:1 `, "runs", "inspect", "--wait", run)
+	n.expectCLI(`^● 1:1 `, "runs", "inspect", "--wait", run)
 	if got := document[struct{ Type string }](n, "runs", "result", run); got.Type != "value" {
 		t.Errorf("runs result -o json: %+v", got)
 	}
 
-	said := n.said(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/parent", `"c"`, `"never"`)
+	said := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/parent", `"c"`, `"never"`)
 	run = regexp.MustCompile(`R\w+`).FindString(said)
-	child := m.begun("c.1")
-	n.said(`^Execution cancelled\.\n$`, "runs", "cancel", run)
+	child := m.awaitStart("c.1")
+	n.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run)
 	await(t, 5*time.Second, func() string {
 		if alive(child.PID) {
 			return "the child of a cancelled run is alive (I9)"
@@ -119,10 +119,10 @@ func (m *mesh) byHandWatched(n *node) {
 	if o := n.cli("runs", "inspect", "--wait", run); o.status != 1 || o.stderr != "Cancelled\n" {
 		t.Errorf("runs inspect of a cancelled run: %s", o)
 	}
-	n.said(`(?m)^`+run+` .* cancelled +2 +cancelled on request$`, "runs", "list")
+	n.expectCLI(`(?m)^`+run+` .* cancelled +2 +cancelled on request$`, "runs", "list")
 }
 
-// byHandJSON looks at the documents of the views.
+// byHandJSON checks the JSON output of the views.
 func (m *mesh) byHandJSON(n *node, run string) {
 	t := m.t
 	t.Helper()
@@ -162,7 +162,7 @@ func (m *mesh) byHandJSON(n *node, run string) {
 	}
 }
 
-// byHandFailures looks at what is said of what cannot work, and at the exit status.
+// byHandFailures checks the error messages and exit statuses of failing commands.
 func (m *mesh) byHandFailures(n *node) {
 	m.t.Helper()
 	o := n.cli("submit", "flows/fails", `"word"`)
@@ -187,14 +187,15 @@ func (m *mesh) byHandFailures(n *node) {
 	}
 }
 
-// TestTriggerThroughEach triggers through each of three nodes, which agree on what they can run.
+// TestTriggerThroughEach submits runs through each of three nodes, which agree on what they can
+// run.
 func TestTriggerThroughEach(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	var manifests map[string]map[string]any
 	for i, n := range m.nodes {
-		run := n.said(`^R\w+\n$`, "workflow.run", "flows", "parent", `"`+n.name+`"`, `""`)
+		run := n.expectCLI(`^R\w+\n$`, "workflow.run", "flows", "parent", `"`+n.name+`"`, `""`)
 		for _, other := range m.nodes {
 			if got := compact(m.value(other, run)); got != `["`+n.name+`","`+n.name+`.1"]` {
 				t.Errorf("%s says of the run that was triggered through %s: %s", other.name, n.name, got)
@@ -210,7 +211,7 @@ func TestTriggerThroughEach(t *testing.T) {
 		if diff := cmp.Diff(manifests, got); diff != "" {
 			t.Errorf("%s and %s know other workflows:\n%s", m.nodes[0].name, n.name, diff)
 		}
-		n.said(`(?m)^n`+n.name[1:]+` \* `, "nodes")
+		n.expectCLI(`(?m)^n`+n.name[1:]+` \* `, "nodes")
 	}
 	started, ended := m.counts()
 	for token, k := range started {

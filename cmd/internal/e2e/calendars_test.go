@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A schedule that is due every second starts nothing while each day is free, and starts when its
-// calendar gets working days.
+// A schedule that is due every second starts no runs while its calendar has no working days, and
+// starts them once it has some.
 func TestAScheduleFollowsItsCalendar(t *testing.T) {
 	t.Parallel()
 	slow(t)

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// marked lists the living processes that belong to boots of the nodes with these ids: executors,
-// what they started, and guards. Zombies have no environment any more and are not listed.
-func marked(ids ...string) (pids []int) {
+// markedPIDs returns the live processes that belong to any boot of the nodes with the given IDs:
+// executors, their children, and guards. Zombies have no environment and are not listed.
+func markedPIDs(ids ...string) (pids []int) {
 	files, err := filepath.Glob("/proc/[0-9]*/environ")
 	if err != nil {
 		panic(err)
@@ -21,7 +21,7 @@ func marked(ids ...string) (pids []int) {
 	for _, file := range files {
 		env, err := os.ReadFile(file)
 		if err != nil {
-			continue // gone meanwhile
+			continue // the process has exited
 		}
 		for _, v := range strings.Split(string(env), "\x00") {
 			name, boot, _ := strings.Cut(v, "=")
@@ -36,18 +36,18 @@ func marked(ids ...string) (pids []int) {
 	return pids
 }
 
-// bodies are those of the marked processes that are executors or their children, not guards.
-func bodies(id string) []int { return withEnv(id, "COFLUX_BOOT="+id+"/") }
+// executorPIDs returns the node's executors and their children, but not its guards.
+func executorPIDs(id string) []int { return withEnv(id, "COFLUX_BOOT="+id+"/") }
 
-// bodiesOf are those of one boot, "node id/boot".
-func bodiesOf(boot string) []int {
+// executorPIDsOfBoot is like executorPIDs for a single boot, given as "node id/boot".
+func executorPIDsOfBoot(boot string) []int {
 	id, _, _ := strings.Cut(boot, "/")
 	return withEnv(id, "COFLUX_BOOT="+boot+"\x00")
 }
 
-// withEnv are the marked processes in whose environment a variable begins like this.
+// withEnv returns the marked processes that have an environment entry with the given prefix.
 func withEnv(id, begin string) (pids []int) {
-	for _, pid := range marked(id) {
+	for _, pid := range markedPIDs(id) {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 		if err == nil && strings.Contains("\x00"+string(env)+"\x00", "\x00"+begin) {
 			pids = append(pids, pid)
@@ -56,13 +56,13 @@ func withEnv(id, begin string) (pids []int) {
 	return pids
 }
 
-// guards are the guard processes of a node.
+// guards returns the guard processes of a node.
 func guards(id string) []int {
-	executors := bodies(id)
+	executors := executorPIDs(id)
 	return slices.DeleteFunc(withEnv(id, "COFLUX_GUARD_BOOT="+id+"/"), func(pid int) bool { return slices.Contains(executors, pid) })
 }
 
-// alive reports whether a process exists and is no zombie.
+// alive reports whether a process exists and is not a zombie.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -72,9 +72,10 @@ func alive(pid int) bool {
 	return !strings.HasPrefix(rest, "Z") && !strings.HasPrefix(rest, "X")
 }
 
-// bury sees that nothing of the mesh stays behind once all its nodes are dead: bodies end by
-// themselves; a guard tries for a while to tell the peers, and is spared that.
-func (m *mesh) bury() {
+// cleanUpProcesses ensures that no process of the mesh remains once all its nodes are dead. Task
+// bodies exit on their own. A guard would keep trying to notify the peers for a while, so it is
+// stopped early.
+func (m *mesh) cleanUpProcesses() {
 	m.t.Helper()
 	var ids []string
 	for _, n := range m.nodes {
@@ -84,7 +85,7 @@ func (m *mesh) bury() {
 	}
 	left := poll(10*time.Second, func() string {
 		for _, id := range ids {
-			if pids := bodies(id); len(pids) > 0 {
+			if pids := executorPIDs(id); len(pids) > 0 {
 				return fmt.Sprintf("bodies %v are alive", pids)
 			}
 		}
@@ -93,7 +94,7 @@ func (m *mesh) bury() {
 	if left != "" {
 		m.t.Errorf("after the end of all nodes %s", left)
 	}
-	for _, pid := range marked(ids...) {
+	for _, pid := range markedPIDs(ids...) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 }

@@ -19,14 +19,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// chaosTime is how long faults are made, if COFLUX_CHAOS_TIME (a duration) does not say otherwise;
-// chaosCalm is in how much time after them everything has to come to rest.
+// chaosTime is how long faults are injected, unless COFLUX_CHAOS_TIME (a duration) overrides it.
+// chaosSettleTimeout is how long the mesh may take to settle afterwards.
 const (
-	chaosTime = 2 * time.Minute
-	chaosCalm = 30 * time.Second
+	chaosTime          = 2 * time.Minute
+	chaosSettleTimeout = 30 * time.Second
 )
 
-// chaos is a random load and random faults on one mesh.
+// chaos applies random load and random faults to one mesh.
 type chaos struct {
 	m    *mesh
 	ctx  context.Context
@@ -38,8 +38,8 @@ type chaos struct {
 	ops, faults atomic.Int64
 }
 
-// TestChaos submits, reads and cancels through all nodes while nodes are killed, stopped and
-// restarted at random. The seed decides who does what; COFLUX_SEED repeats one.
+// TestChaos submits, reads and cancels runs through all nodes while nodes are killed, stopped and
+// restarted at random. The seed determines the actions; set COFLUX_SEED to repeat one.
 func TestChaos(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -67,12 +67,12 @@ func TestChaos(t *testing.T) {
 	}
 	c.nemesis(rand.New(rand.NewPCG(c.seed, 1000)))
 	wg.Wait()
-	c.rest()
+	c.healAndSettle()
 	t.Logf("%d operations of clients, %d faults", c.ops.Load(), c.faults.Load())
 }
 
-// rest heals everything and waits for it to come to rest.
-func (c *chaos) rest() {
+// healAndSettle undoes all faults and waits for the mesh to settle.
+func (c *chaos) healAndSettle() {
 	m, t := c.m, c.m.t
 	for _, n := range m.nodes {
 		if n.running() {
@@ -83,20 +83,20 @@ func (c *chaos) rest() {
 	}
 	m.ready()
 	healed := time.Now()
-	m.settle(chaosCalm + waitTimeout)
-	if took := time.Since(healed); took > chaosCalm {
+	m.settle(chaosSettleTimeout + waitTimeout)
+	if took := time.Since(healed); took > chaosSettleTimeout {
 		t.Errorf("everything came to rest only %s after the last fault (I7)", took)
 	}
-	for _, e := range m.unended() {
-		if slices.Contains(bodiesOf(e.Boot), e.PID) {
+	for _, e := range m.unfinishedBodies() {
+		if slices.Contains(executorPIDsOfBoot(e.Boot), e.PID) {
 			t.Errorf("the body of %s is alive, though its execution has a result", e.Execution)
 		}
 	}
 	m.verify(false)
 }
 
-// unended are the bodies that began and did not come to their end.
-func (m *mesh) unended() (left []effect) {
+// unfinishedBodies returns the task bodies that started but did not finish.
+func (m *mesh) unfinishedBodies() (left []effect) {
 	_, ended := m.counts()
 	for _, e := range m.effects() {
 		if e.Event == "start" && ended[e.Token] == 0 {
@@ -106,7 +106,7 @@ func (m *mesh) unended() (left []effect) {
 	return left
 }
 
-// wait lets time pass; false when the chaos is over.
+// wait sleeps for d and reports whether the chaos phase is still running.
 func (c *chaos) wait(d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -116,64 +116,64 @@ func (c *chaos) wait(d time.Duration) bool {
 	}
 }
 
-// upTo is a random time.
-func upTo(r *rand.Rand, minimum, limit time.Duration) time.Duration {
+// randomDuration returns a random duration in [minimum, limit).
+func randomDuration(r *rand.Rand, minimum, limit time.Duration) time.Duration {
 	return minimum + time.Duration(r.Int64N(int64(limit-minimum)))
 }
 
-// nemesis makes faults until the time is over.
+// nemesis injects faults until the chaos phase ends.
 func (c *chaos) nemesis(r *rand.Rand) {
 	t := c.m.t
-	for c.wait(upTo(r, 200*time.Millisecond, 2*time.Second)) {
+	for c.wait(randomDuration(r, 200*time.Millisecond, 2*time.Second)) {
 		n := c.m.nodes[r.IntN(3)]
 		c.faults.Add(1)
 		switch kind := r.IntN(11); {
 		case kind == 10:
-			c.putBack(n, r)
+			c.rollBack(n, r)
 		case kind < 4:
 			c.m.hist.nemesis("kill", n)
-			n.killed()
-			if kind == 0 { // a second one, and with it the majority
+			n.hardKill()
+			if kind == 0 { // kill a second node, which loses the majority
 				other := c.m.nodes[r.IntN(3)]
 				c.m.hist.nemesis("kill", other)
-				other.killed()
-				c.wait(upTo(r, 0, 2*time.Second))
+				other.hardKill()
+				c.wait(randomDuration(r, 0, 2*time.Second))
 				if other != n {
 					other.start()
 				}
 			}
-			c.wait(upTo(r, 0, 4*time.Second))
+			c.wait(randomDuration(r, 0, 4*time.Second))
 			n.start()
 		case kind < 8:
 			c.m.hist.nemesis("stop", n)
 			n.signal(t, syscall.SIGSTOP)
-			c.wait(upTo(r, 100*time.Millisecond, []time.Duration{time.Second, 4 * time.Second, 12 * time.Second}[r.IntN(3)]))
+			c.wait(randomDuration(r, 100*time.Millisecond, []time.Duration{time.Second, 4 * time.Second, 12 * time.Second}[r.IntN(3)]))
 			n.signal(t, syscall.SIGCONT)
 			c.m.hist.nemesis("continue", n)
 		default:
 			c.m.hist.nemesis("terminate", n)
 			n.signal(t, syscall.SIGTERM)
-			if status := n.wait(t, 30*time.Second); status > 0 { // -1: it had only just been started and did not listen for signals yet
-				t.Errorf("%s ended with status %d after SIGTERM:\n%s", n.name, status, n.lastWords())
+			if status := n.wait(t, 30*time.Second); status > 0 { // -1: just started, with no signal handler yet
+				t.Errorf("%s ended with status %d after SIGTERM:\n%s", n.name, status, n.crashLog())
 			}
-			c.wait(upTo(r, 0, time.Second))
+			c.wait(randomDuration(r, 0, time.Second))
 			n.start()
 		}
 	}
 }
 
-// putBack starts a node with an older copy of its data directory, once the others have seen what it
-// lacks.
-func (c *chaos) putBack(n *node, r *rand.Rand) {
+// rollBack starts a node with an older copy of its data directory, once the other nodes have seen
+// what the copy lacks.
+func (c *chaos) rollBack(n *node, r *rand.Rand) {
 	t := c.m.t
-	n.killed()
-	back, life := n.copied(), n.life(n)
+	n.hardKill()
+	back, life := n.copyDataDir(), n.lastSeenBoot(n)
 	n.start()
 	for _, other := range c.m.others(n) {
-		await(t, waitTimeout, func() string { return other.sawLife(n, life) })
+		await(t, waitTimeout, func() string { return other.checkSawBoot(n, life) })
 	}
-	c.wait(upTo(r, 0, 2*time.Second))
-	n.killed()
+	c.wait(randomDuration(r, 0, 2*time.Second))
+	n.hardKill()
 	c.m.hist.nemesis("put back", n)
 	back()
 	said := func() int {
@@ -187,16 +187,16 @@ func (c *chaos) putBack(n *node, r *rand.Rand) {
 	if said() == before {
 		t.Errorf("%s takes part with an older copy of its data", n.name)
 	}
-	c.m.forgotten(old) // until it votes again the mesh survives no other fault
+	c.m.awaitRemoval(old) // until it votes again, the mesh cannot survive another fault
 }
 
-// client works through random nodes until the time is over.
+// client sends requests to random nodes until the chaos phase ends.
 func (c *chaos) client(i int, r *rand.Rand) {
 	name := "c" + strconv.Itoa(i)
-	for k := 0; c.wait(upTo(r, 10*time.Millisecond, 300*time.Millisecond)); k++ {
+	for k := 0; c.wait(randomDuration(r, 10*time.Millisecond, 300*time.Millisecond)); k++ {
 		c.ops.Add(1)
 		n := c.m.nodes[r.IntN(3)]
-		run := c.some(r)
+		run := c.randomRun(r)
 		switch kind := r.IntN(10); {
 		case kind < 4 || run == "":
 			c.submit(name, fmt.Sprintf("%s.%d", name, k), r)
@@ -214,8 +214,8 @@ func (c *chaos) client(i int, r *rand.Rand) {
 	}
 }
 
-// some is a run that was acknowledged, rather a late one, or "".
-func (c *chaos) some(r *rand.Rand) string {
+// randomRun returns an acknowledged run, preferring recent ones, or "" if there is none.
+func (c *chaos) randomRun(r *rand.Rand) string {
 	c.runs.Lock()
 	defer c.runs.Unlock()
 	if len(c.runs.ids) == 0 {
@@ -226,7 +226,7 @@ func (c *chaos) some(r *rand.Rand) string {
 }
 
 func (c *chaos) submit(name, token string, r *rand.Rand) {
-	ctx, cancel := context.WithTimeout(c.ctx, upTo(r, time.Second, 10*time.Second))
+	ctx, cancel := context.WithTimeout(c.ctx, randomDuration(r, time.Second, 10*time.Second))
 	defer cancel()
 	first := r.IntN(3)
 	nodes := append(append([]*node{}, c.m.nodes[first:]...), c.m.nodes[:first]...)
@@ -238,17 +238,17 @@ func (c *chaos) submit(name, token string, r *rand.Rand) {
 	}
 	switch r.IntN(10) {
 	case 8:
-		run, err = c.m.triggerWith(ctx, nodes, key, "trek", token+".t")
+		run, err = c.m.submitWithKey(ctx, nodes, key, "trek", token+".t")
 	case 9:
-		run, err = c.m.triggerWith(ctx, nodes, key, "patient", token+".p", float64(r.IntN(1500))/1000)
+		run, err = c.m.submitWithKey(ctx, nodes, key, "patient", token+".p", float64(r.IntN(1500))/1000)
 	case 0:
-		run, err = c.m.triggerWith(ctx, nodes, key, "web", token, strconv.Itoa(r.IntN(30)))
+		run, err = c.m.submitWithKey(ctx, nodes, key, "web", token, strconv.Itoa(r.IntN(30)))
 	case 1, 2:
-		run, err = c.m.triggerWith(ctx, nodes, key, "nap", token, float64(r.IntN(4000))/1000)
+		run, err = c.m.submitWithKey(ctx, nodes, key, "nap", token, float64(r.IntN(4000))/1000)
 	case 3, 4:
-		run, err = c.m.triggerWith(ctx, nodes, key, "parent", token, "")
+		run, err = c.m.submitWithKey(ctx, nodes, key, "parent", token, "")
 	default:
-		run, err = c.m.triggerWith(ctx, nodes, key, "single", token, "")
+		run, err = c.m.submitWithKey(ctx, nodes, key, "single", token, "")
 	}
 	if err == nil {
 		c.runs.Lock()
@@ -279,7 +279,7 @@ func (c *chaos) get(name string, n *node, run string, stale bool) {
 			_, root := step.Latest()
 			seen = final(root.Result)
 		}
-		if !stale || boot == n.starts.Load() { // a node that was started again may know less than before
+		if !stale || boot == n.starts.Load() { // a restarted node may be further behind than before
 			seen.Index = doc.Index
 		}
 	}

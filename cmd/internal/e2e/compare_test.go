@@ -21,7 +21,7 @@ def train(rate, fails=False):
     return [rate]
 `
 
-// TestComparingRuns: a run stands beside the last one that went well, or another one that a person
+// TestComparingRuns checks that a run is shown beside the last successful run, or one that the user
 // chooses, with both in one chart.
 func TestComparingRuns(t *testing.T) {
 	slow(t)
@@ -31,13 +31,13 @@ func TestComparingRuns(t *testing.T) {
 	m.write("compared.py", compared)
 	n := m.add("--repo", "compared")
 	m.ready()
-	first, good := n.said("^R", "submit", "compared/train", "1"), n.said("^R", "submit", "compared/train", "2")
+	first, good := n.expectCLI("^R", "submit", "compared/train", "1"), n.expectCLI("^R", "submit", "compared/train", "2")
 	n.cli("submit", "compared/train", "7", "--arg", "fails=true")
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("Run a workflow")
 	page.call("Runtime.enable", nil)
 	page.eval(`location.hash = "#/runs?q=failed"`)
-	page.is("1", `document.querySelectorAll(".row").length`)
+	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	page.eval(`document.querySelector(".row a").click()`)
 	page.shows("no such rate")
 	page.eval(`(() => {
@@ -50,17 +50,17 @@ func TestComparingRuns(t *testing.T) {
 	})()`)
 	page.eval(`[...document.querySelectorAll(".actions a")].find((a) => a.textContent === "Compare").click()`)
 	page.shows(good, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
-	page.is("true", `document.querySelector(".compare canvas")?.width > 100`)
-	page.is("0", `streams.size`) // with more, a second window would get no answers: a browser has six connections
+	page.awaitEval("true", `document.querySelector(".compare canvas")?.width > 100`)
+	page.awaitEval("0", `streams.size`) // more would block a second window: a browser allows six connections
 	page.eval(`(() => { const s = document.querySelector(".compare select"); s.value = "` + first + `"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
 	page.shows("[1]")
-	page.is("true", `location.hash.endsWith("with=`+first+`")`)
+	page.awaitEval("true", `location.hash.endsWith("with=`+first+`")`)
 
 	page.eval(`location.hash = "#/workflows/compared/train?like=` + first + `"`)
-	page.is("1", `document.getElementById("argument-0")?.value`)
-	page.eval(`location.hash = "#/workflows/compared/train"`) // as the search leads there: the arguments of that run are no part of it
-	page.is("", `document.getElementById("argument-0")?.value`)
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", page.mistakes)
+	page.awaitEval("1", `document.getElementById("argument-0")?.value`)
+	page.eval(`location.hash = "#/workflows/compared/train"`) // navigate as search does; that run's arguments are not carried over
+	page.awaitEval("", `document.getElementById("argument-0")?.value`)
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", page.scriptErrors)
 	}
 }

@@ -289,7 +289,7 @@ func (s *scenario) blocks(line string) {
 
 	st := s.record(line, s.execute(command, proxy.Listener.Addr().String()))
 	st.facts["waits for the run"] = strconv.FormatBool(opened.Load())
-	st.stdout, st.stderr = "", "" // how far the run is differs from time to time
+	st.stdout, st.stderr = "", "" // the run's progress is not deterministic
 	open()
 	started()
 	s.finished(gate)

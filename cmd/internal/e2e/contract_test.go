@@ -37,7 +37,7 @@ func (s *scenario) play(format int) contract.Transcript {
 	s.control()
 	s.requests()
 	s.waiting()
-	s.mistakes()
+	s.invalidCommands()
 	if format >= 2 {
 		s.secondFormat()
 	}
@@ -168,8 +168,8 @@ func (s *scenario) waiting() {
 	s.blocks("coflux logs {running}")
 }
 
-// mistakes covers the exit statuses of commands that cannot work.
-func (s *scenario) mistakes() {
+// invalidCommands covers the exit statuses of commands that cannot succeed.
+func (s *scenario) invalidCommands() {
 	s.run(
 		"coflux nothing",
 		"coflux runs list --nothing",
@@ -254,7 +254,7 @@ func (s *scenario) outage() {
 	others := []*node{s.add("--workspace", "idle"), s.add("--workspace", "idle")}
 	s.until("GET /api/nodes", `("role":"voter".*){2}`)
 	for _, n := range others {
-		n.killed()
+		n.hardKill()
 	}
 	await(s.t, waitTimeout, func() string {
 		if r := s.send("GET /api/nodes", ""); !strings.Contains(compact(r.stdout), `"quorum":false`) {

@@ -50,8 +50,8 @@ client = coflux.Client(sys.argv[1])
 print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory_highest > 190 << 20], client.costs("node", since="1d")[0].runs)
 `
 
-// TestCosts: what tasks use is measured, shown everywhere, kept in the archive, and holds back what
-// would not fit.
+// TestCosts checks that the resource usage of tasks is measured, shown everywhere and archived, and
+// that it holds back work that would not fit.
 func TestCosts(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -64,11 +64,11 @@ func TestCosts(t *testing.T) {
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	n.said("", "schedules", "create", "nightly", "costly/outer", folder, "--cron", "0 3 * * *")
-	n.said("", "schedules", "run", "nightly")
+	n.expectCLI("", "schedules", "create", "nightly", "costly/outer", folder, "--cron", "0 3 * * *")
+	n.expectCLI("", "schedules", "run", "nightly")
 	awaits := func(text string, args ...string) {
 		await(t, waitTimeout, func() string {
-			if out := n.said("", args...); !strings.Contains(out, text) {
+			if out := n.expectCLI("", args...); !strings.Contains(out, text) {
 				return out
 			}
 			return ""
@@ -79,7 +79,7 @@ func TestCosts(t *testing.T) {
 	if err := os.WriteFile(hold, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	run := submitted(n, "costly/loads", folder, `["a", "b", "c", "d", "e"]`)
+	run := submitNoWait(n, "costly/loads", folder, `["a", "b", "c", "d", "e"]`)
 	awaits("of memory before. Others are expected to use", "why", run)
 	if err := os.Remove(hold); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestCosts(t *testing.T) {
 	if got := m.value(n, run); got != "1" && got != "2" {
 		t.Errorf("%s were there at once, on a node that fits two", got)
 	}
-	n.said(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
+	n.expectCLI(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
 
 	t.Run("web UI", func(t *testing.T) {
 		page := openTab(t, "http://"+n.host()+"/#/run/"+run)
@@ -98,7 +98,7 @@ func TestCosts(t *testing.T) {
 		page.shows("costly/outer")
 		page.eval(`document.querySelector(".costs tbody a").click()`)
 		page.shows("Costs of costly/loads")
-		page.is("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
+		page.awaitEval("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
 	})
 
 	for path, want := range map[string]string{"/metrics": `coflux_task_memory_bytes_bucket{task="costly/load",le="1.34217728e+08"} 0`, "/api/costs.csv?by=task&workspaceId=" + m.workspace: "\ncostly/load,"} {
@@ -112,7 +112,7 @@ func TestCosts(t *testing.T) {
 		}
 	}
 
-	n.said("", "history", "set", "--mesh", "--archive-after", "1s")
+	n.expectCLI("", "history", "set", "--mesh", "--archive-after", "1s")
 	await(t, waitTimeout, func() string {
 		if w := document[client.History](n, "history").Workspaces[m.workspace]; w == nil || w.Runs < 3 {
 			return "the runs are not archived"

@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// flipAll changes a bit in each place where a text stands in a file. It writes in place: a process
-// that has mapped the file sees it.
+// flipAll flips a bit in each occurrence of text in a file. It writes in place, so a process that
+// has mapped the file sees the change.
 func flipAll(t *testing.T, file, text string) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
@@ -54,18 +54,18 @@ func cutLog(t *testing.T, n *node) {
 	}
 }
 
-// TestDamagedNodeComesBack flips a bit in the log of the node that the mesh began with and that
-// leads.
+// TestDamagedNodeComesBack flips a bit in the log of the node that created the mesh and is its
+// leader.
 func TestDamagedNodeComesBack(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	victim := m.nodes[0]
-	m.leads(victim)
-	m.comesBack(victim, func() { flipAll(t, filepath.Join(victim.dir, "raft", "log.db"), "flip-me") })
+	m.makeLeader(victim)
+	m.checkRejoinsAfterDamage(victim, func() { flipAll(t, filepath.Join(victim.dir, "raft", "log.db"), "flip-me") })
 }
 
-// TestRolledBackNodeComesBack puts a copy of a data directory back that was taken before the node's
+// TestRolledBackNodeComesBack restores a copy of a data directory that was taken before the node's
 // last start.
 func TestRolledBackNodeComesBack(t *testing.T) {
 	t.Parallel()
@@ -75,20 +75,20 @@ func TestRolledBackNodeComesBack(t *testing.T) {
 	victim, other := rest[0], rest[1]
 	m.value(victim, m.submit(victim, "single", "copied", ""))
 	m.settle(waitTimeout)
-	victim.killed()
-	back, life := victim.copied(), victim.life(victim)
+	victim.hardKill()
+	back, life := victim.copyDataDir(), victim.lastSeenBoot(victim)
 	victim.start()
 	m.ready()
-	await(t, waitTimeout, func() string { return other.sawLife(victim, life) })
-	m.comesBack(victim, back)
+	await(t, waitTimeout, func() string { return other.checkSawBoot(victim, life) })
+	m.checkRejoinsAfterDamage(victim, back)
 	if log, _ := os.ReadFile(victim.log); !bytes.Contains(log, []byte("the node has been started since, and this log does not know of it")) {
 		t.Errorf("the log of %s does not say why:\n%s", victim.name, victim.tail(20))
 	}
 }
 
-// copied copies the data directory of a node that is down; what it returns puts the copy in its
-// place.
-func (n *node) copied() (back func()) {
+// copyDataDir copies the data directory of a stopped node, and returns a function that restores the
+// copy.
+func (n *node) copyDataDir() (back func()) {
 	n.m.t.Helper()
 	to := n.dir + ".copy"
 	if err := os.CopyFS(to, os.DirFS(n.dir)); err != nil {
@@ -102,7 +102,7 @@ func (n *node) copied() (back func()) {
 	}
 }
 
-// lineage is what a node has written down of itself and the others.
+// lineage is what a node has recorded about itself and its peers.
 type lineage struct {
 	Seen  map[string]struct{ Boot string }
 	Peers map[string]string
@@ -117,12 +117,12 @@ func (n *node) lineage() (l lineage) {
 	return l
 }
 
-// life is the last start with which a node took part, as another one (or itself) has written it
-// down.
-func (n *node) life(of *node) string { return n.lineage().Seen[of.id].Boot }
+// lastSeenBoot returns the last boot in which the given node took part, as recorded by n. The two
+// may be the same node.
+func (n *node) lastSeenBoot(of *node) string { return n.lineage().Seen[of.id].Boot }
 
-// knowsPeers waits until a node has written down where the others are.
-func (n *node) knowsPeers() {
+// awaitPeers waits until the node has recorded the addresses of its peers.
+func (n *node) awaitPeers() {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		if len(n.lineage().Peers) < len(n.m.nodes)-1 {
@@ -132,24 +132,24 @@ func (n *node) knowsPeers() {
 	})
 }
 
-// sawLife is "" when n has written down that other took part in a life after the given one.
-func (n *node) sawLife(other *node, after string) string {
-	if n.life(other) <= after {
+// checkSawBoot returns "" if n has recorded that other took part in a boot after the given one.
+func (n *node) checkSawBoot(other *node, after string) string {
+	if n.lastSeenBoot(other) <= after {
 		return fmt.Sprintf("%s has not written down that %s was started again", n.name, other.name)
 	}
 	return ""
 }
 
-// TestRunningLeaderFindsDamage damages the log under the running leader, which notices when it
-// sends a node what that one has missed: it stops, and comes back in the same process.
+// TestRunningLeaderFindsDamage corrupts the log of the running leader, which detects that when it
+// sends a node the entries that it missed. The leader stops, and recovers in the same process.
 func TestRunningLeaderFindsDamage(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	victim := m.leader()
 	behind := m.others(victim)[0]
-	victim.knowsPeers()
-	behind.stopped()
+	victim.awaitPeers()
+	behind.gracefulStop()
 	want := m.submit(victim, "single", "flip-me", "")
 	m.value(victim, want)
 	for i := range 600 { // more entries than are kept in memory
@@ -162,7 +162,7 @@ func TestRunningLeaderFindsDamage(t *testing.T) {
 	flipAll(t, filepath.Join(victim.dir, "raft", "log.db"), "flip-me")
 	victim.id = ""
 	behind.start()
-	m.forgotten(old)
+	m.awaitRemoval(old)
 	m.ready()
 	if victim.id == old || victim.pid() != pid || !victim.running() {
 		t.Fatalf("%s has the id %s, before %s", victim.name, victim.id, old)
@@ -175,24 +175,24 @@ func TestRunningLeaderFindsDamage(t *testing.T) {
 	m.verify(false)
 }
 
-// leads hands the lead to a node.
-func (m *mesh) leads(n *node) {
+// makeLeader transfers leadership to n.
+func (m *mesh) makeLeader(n *node) {
 	m.t.Helper()
 	for range 20 {
 		l := m.leader()
 		if l == n {
 			return
 		}
-		l.stopped()
+		l.gracefulStop()
 		l.start()
 		m.ready()
 	}
 	m.t.Fatalf("%s never leads", n.name)
 }
 
-// comesBack damages a node that is killed. It comes back under another id and votes in the place of
-// the old one, which is gone; what was there before is there, and the node works.
-func (m *mesh) comesBack(victim *node, damage func()) {
+// checkRejoinsAfterDamage kills a node and damages its data. The node must rejoin under a new ID
+// and replace the old ID as a voter. Earlier data must be intact, and the node must work.
+func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 	m.t.Helper()
 	t := m.t
 	rest, old := m.others(victim), victim.id
@@ -201,12 +201,12 @@ func (m *mesh) comesBack(victim *node, damage func()) {
 		token := fmt.Sprintf("flip-me-%d.%d", victim.starts.Load(), i)
 		before[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	said := m.talksOn(victim, "talk"+old)
-	rest[0].said(`(?s)begin talk.*end talk`, "logs", said) // what was shown once stays; what nobody has seen may be half a second behind
+	said := m.runTalkOn(victim, "talk"+old)
+	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", said) // lines once shown persist; unread ones may lag by half a second
 	big := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
 	m.settle(waitTimeout)
-	victim.knowsPeers()
-	victim.killed()
+	victim.awaitPeers()
+	victim.hardKill()
 	damage()
 	began := time.Now()
 	victim.id = ""
@@ -216,7 +216,7 @@ func (m *mesh) comesBack(victim *node, damage func()) {
 	if victim.id == old {
 		t.Fatalf("%s has its old id", victim.name)
 	}
-	m.forgotten(old)
+	m.awaitRemoval(old)
 	for _, n := range m.nodes {
 		for run, want := range before {
 			if got := compact(m.value(n, run)); got != want {
@@ -224,21 +224,20 @@ func (m *mesh) comesBack(victim *node, damage func()) {
 			}
 		}
 	}
-	rest[0].said(`(?s)begin talk.*end talk`, "logs", said)
-	victim.said(strings.Repeat("v", 1000), "runs", "result", big)
+	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", said)
+	victim.expectCLI(strings.Repeat("v", 1000), "runs", "result", big)
 	log, _ := os.ReadFile(victim.log)
 	if !strings.Contains(string(log), "the damaged log was moved aside") || strings.Contains(string(log), "\ngoroutine ") {
 		t.Errorf("the log of %s does not say what happened, or has a stack trace:\n%s", victim.name, victim.tail(20))
 	}
 	m.value(rest[0], m.submit(victim, "parent", fmt.Sprintf("through%d", victim.starts.Load()), ""))
-	m.talksOn(victim, "again"+old)
+	m.runTalkOn(victim, "again"+old)
 	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// talksOn gives runs that talk to the mesh until one is run by the given node, and returns that
-// one.
-func (m *mesh) talksOn(n *node, token string) string {
+// runTalkOn submits runs of the workflow talk until one executes on n, and returns that run.
+func (m *mesh) runTalkOn(n *node, token string) string {
 	m.t.Helper()
 	for i := range 100 {
 		run := m.submit(n, "talk", fmt.Sprintf("%s.%d", token, i), "")
@@ -253,8 +252,8 @@ func (m *mesh) talksOn(n *node, token string) string {
 	return ""
 }
 
-// forgotten waits until no node lists an id any more.
-func (m *mesh) forgotten(id string) {
+// awaitRemoval waits until no node lists the ID.
+func (m *mesh) awaitRemoval(id string) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		for _, n := range m.running() {
@@ -272,7 +271,8 @@ func (m *mesh) forgotten(id string) {
 	})
 }
 
-// TestTwoDamagedNodesStayDown damages a majority: what is left must not be moved by itself.
+// TestTwoDamagedNodesStayDown damages a majority of the nodes. The rest of the mesh must not be
+// changed automatically.
 func TestTwoDamagedNodesStayDown(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -282,7 +282,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	m.settle(waitTimeout)
 	down := m.nodes[:2]
 	for _, n := range down {
-		n.killed()
+		n.hardKill()
 		cutLog(t, n)
 	}
 	for _, n := range down {
@@ -306,19 +306,20 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 			t.Errorf("moved aside: %v, %v", moved, err)
 		}
 	}
-	// What is left answers, and says that it has no quorum.
+	// The remaining node responds, and reports that it has no quorum.
 	if o := m.nodes[2].cli("nodes"); o.status != 0 || !strings.Contains(o.stderr, "no quorum") {
 		t.Errorf("nodes: %s", o)
 	}
 }
 
-// TestLoneDamagedNodeStaysDown at once: nobody has its history.
+// TestLoneDamagedNodeStaysDown checks that a damaged single node exits at once, because no other
+// node has its history.
 func TestLoneDamagedNodeStaysDown(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.nodes[0]
 	m.value(n, m.submit(n, "single", "before", ""))
-	n.killed()
+	n.hardKill()
 	cutLog(t, n)
 	n.start()
 	if status := n.wait(t, 20*time.Second); status != 30 {

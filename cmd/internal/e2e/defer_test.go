@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestDeferAndCache submits the same thing three times within its waiting time, and another thing
-// twice one after the other: each runs once, and each run has the value.
+// TestDeferAndCache submits one call three times within its delay, and another call twice in
+// sequence. Each call executes once, and each run gets the value.
 func TestDeferAndCache(t *testing.T) {
 	t.Parallel()
 	slow(t)

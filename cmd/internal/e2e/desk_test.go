@@ -63,22 +63,22 @@ def payroll():
     return File("slip.txt")
 `
 
-// postbox is a mail server that hands on what it is sent.
-type postbox chan string
+// fakeMailServer is a mail server that delivers the messages it receives on a channel.
+type fakeMailServer chan string
 
-func (p postbox) NewSession(*smtp.Conn) (smtp.Session, error) { return p, nil }
-func (p postbox) Mail(string, *smtp.MailOptions) error        { return nil }
-func (p postbox) Rcpt(string, *smtp.RcptOptions) error        { return nil }
-func (p postbox) Reset()                                      {}
-func (p postbox) Logout() error                               { return nil }
-func (p postbox) Data(r io.Reader) error {
+func (p fakeMailServer) NewSession(*smtp.Conn) (smtp.Session, error) { return p, nil }
+func (p fakeMailServer) Mail(string, *smtp.MailOptions) error        { return nil }
+func (p fakeMailServer) Rcpt(string, *smtp.RcptOptions) error        { return nil }
+func (p fakeMailServer) Reset()                                      {}
+func (p fakeMailServer) Logout() error                               { return nil }
+func (p fakeMailServer) Data(r io.Reader) error {
 	text, err := io.ReadAll(quotedprintable.NewReader(r))
 	p <- string(text)
 	return err
 }
 
-// choose gives files to a field, as the dialog of the browser does.
-func (b *tab) choose(field string, files ...string) {
+// chooseFiles sets the files of a field, as the browser's file dialog does.
+func (b *tab) chooseFiles(field string, files ...string) {
 	b.t.Helper()
 	var found struct{ Result struct{ ObjectID string } }
 	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": `document.getElementById("field-` + field + `")`}), &found); err != nil {
@@ -87,13 +87,13 @@ func (b *tab) choose(field string, files ...string) {
 	b.call("DOM.setFileInputFiles", map[string]any{"objectId": found.Result.ObjectID, "files": files})
 }
 
-// use types into fields, which are named by their ids, and presses a button or a link.
-func (b *tab) use(button string, fields ...string) {
+// fillAndClick fills in fields, given by their IDs, and clicks a button or a link.
+func (b *tab) fillAndClick(button string, fields ...string) {
 	b.t.Helper()
 	for i := 0; i < len(fields); i += 2 {
 		b.eval(`document.getElementById("` + fields[i] + `").value = "` + fields[i+1] + `"`)
 	}
-	b.is("true", `Boolean(window.pressed = [...document.querySelectorAll("button, a")].find((b) => b.innerText === "`+button+`" && b.offsetParent && !b.disabled))`)
+	b.awaitEval("true", `Boolean(window.pressed = [...document.querySelectorAll("button, a")].find((b) => b.innerText === "`+button+`" && b.offsetParent && !b.disabled))`)
 	b.eval(`pressed.click()`)
 }
 
@@ -118,16 +118,16 @@ func (b *tab) hides(secret string) {
 func (b *tab) reload() {
 	b.t.Helper()
 	b.eval("window.beforeReload = true; location.reload()")
-	b.is("undefined", "typeof beforeReload")
+	b.awaitEval("undefined", "typeof beforeReload")
 }
 
-// usable checks the page as it is on a phone and on a large screen.
-func (b *tab) usable(axe, view string) {
+// checkAccessibility checks the page at the sizes of a phone and a large screen.
+func (b *tab) checkAccessibility(axe, view string) {
 	b.t.Helper()
 	b.eval(axe + "; 0")
 	for colours, width := range map[string]int{"light": 1200, "dark": 360} {
-		b.look(width, 1200, colours)
-		b.is("true", `document.documentElement.scrollWidth <= innerWidth`)
+		b.emulate(width, 1200, colours)
+		b.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
 		if found := b.eval(`axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
 			.then(({ violations }) => violations.map((v) => v.help + ": " + v.nodes[0].html + v.nodes[0].failureSummary).join("\n"))`); found != "" {
 			b.t.Errorf("%s in %s colours: %s", view, colours, found)
@@ -138,17 +138,17 @@ func (b *tab) usable(axe, view string) {
 	}
 }
 
-// TestDesk has a colleague and the holder of a link use the desk of a mesh that a proxy has below a
-// path.
+// TestDesk uses the desk as a colleague and as the holder of a link, through a proxy that serves
+// the mesh under a path prefix.
 func TestDesk(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
-	axe := accessibility(t)
+	axe := accessibilityScript(t)
 	m := newMesh(t)
 	m.write("office.py", office)
 	n := m.add("--repo", "office", "--behind-proxy", "127.0.0.1", "--new-mesh", "--archive-after", "1s")
-	m.secured(n.says(`admin token: +(\S+)`))
+	m.useHTTPS(n.awaitLog(`admin token: +(\S+)`))
 	n.client.Base = "http://" + n.host()
 	m.ready()
 	proxy := httptest.NewTLSServer(http.StripPrefix("/flows", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
@@ -156,7 +156,7 @@ func TestDesk(t *testing.T) {
 		r.Out.Host = r.In.Host
 	}}))
 	t.Cleanup(proxy.Close)
-	mails := make(postbox, 10)
+	mails := make(fakeMailServer, 10)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -178,32 +178,32 @@ func TestDesk(t *testing.T) {
 
 	page := openTab(t, proxy.URL+"/flows/", "--ignore-certificate-errors")
 	page.shows("Log in")
-	page.use("Log in", "token", document[struct{ Token string }](n, "tokens", "create", "--role", "desk:office", "--name", "Ann").Token)
+	page.fillAndClick("Log in", "token", document[struct{ Token string }](n, "tokens", "create", "--role", "desk:office", "--name", "Ann").Token)
 	page.shows("What would you like to do?", "Adds up the sales")
-	page.is("false", `document.body.innerText.includes("Payroll")`)
-	page.use("Monthly report")
+	page.awaitEval("false", `document.body.innerText.includes("Payroll")`)
+	page.fillAndClick("Monthly report")
 	page.shows("The export of the shop. Takes .csv, .xlsx.", "A whole number, from 1 to 5.")
-	page.is("/flows/do/monthly-report", "location.pathname")
-	page.choose("sales", file("letter.txt", "x"))
-	page.use("Start")
+	page.awaitEval("/flows/do/monthly-report", "location.pathname")
+	page.chooseFiles("sales", file("letter.txt", "x"))
+	page.fillAndClick("Start")
 	page.shows("This kind of file does not fit", "Fill this in.")
-	page.usable(axe, "form")
-	page.choose("sales", empty)
-	page.use("Start", "field-month", "2026-12-01", "field-copies", "9")
+	page.checkAccessibility(axe, "form")
+	page.chooseFiles("sales", empty)
+	page.fillAndClick("Start", "field-month", "2026-12-01", "field-copies", "9")
 	page.shows("This has to be a whole number (at least 1, at most 5), not 9.")
-	page.use("Start", "field-copies", "2", "field-discount", "1,10")
+	page.fillAndClick("Start", "field-copies", "2", "field-discount", "1,10")
 	page.shows("It did not work", "empty.csv is empty.")
-	page.use("Change something and try again")
-	page.choose("sales", sales)
-	page.choose("more", sales, file("b.bin", "b"))
-	page.use("Start")
+	page.fillAndClick("Change something and try again")
+	page.chooseFiles("sales", sales)
+	page.chooseFiles("more", sales, file("b.bin", "b"))
+	page.fillAndClick("Start")
 	page.shows("Working on it")
-	page.use("Tell me when it is done", "to", "ann@example.com")
+	page.fillAndClick("Tell me when it is done", "to", "ann@example.com")
 	page.shows("A mail will go to ann@example.com")
-	page.usable(axe, "waiting")
+	page.checkAccessibility(axe, "waiting")
 	m.write("go", "")
 	page.shows("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "ä\t2")
-	page.usable(axe, "result")
+	page.checkAccessibility(axe, "result")
 	var mail string
 	await(t, waitTimeout, func() string {
 		if len(mails) == 0 {
@@ -231,16 +231,16 @@ func TestDesk(t *testing.T) {
 	page.call("Page.navigate", map[string]any{"url": shared})
 	page.shows("Not for the office.")
 	page.hides(token)
-	page.use("Start")
+	page.fillAndClick("Start")
 	page.shows("Done", "slip.txt")
 	page.hides(token)
 	result := page.eval("location.href")
 	page.reload()
 	page.shows("Done", "slip.txt")
-	page.is("paid", `fetch(document.querySelector("a[download]").href).then((r) => r.text())`)
+	page.awaitEval("paid", `fetch(document.querySelector("a[download]").href).then((r) => r.text())`)
 	page.eval("history.back()")
 	page.shows("Not for the office.", "What you have started")
-	page.use("Start")
+	page.fillAndClick("Start")
 	page.shows("Done", "slip.txt")
 	page.hides(token)
 
@@ -249,20 +249,20 @@ func TestDesk(t *testing.T) {
 	recipient.shows("This link does not work")
 	recipient.call("Page.navigate", map[string]any{"url": shared})
 	recipient.shows("Not for the office.")
-	recipient.is("false", `document.body.innerText.includes("What you have started")`)
+	recipient.awaitEval("false", `document.body.innerText.includes("What you have started")`)
 
 	// A bookmark of a result from a version that kept the token in the URL still works.
 	page.call("Page.navigate", map[string]any{"url": strings.Replace(result, "&link="+given.ID, "#"+token, 1)})
-	page.is(result, "location.href")
+	page.awaitEval(result, "location.href")
 	page.shows("Done", "slip.txt")
 	page.hides(token)
 
-	n.said("revoked", "tokens", "revoke", given.ID)
-	page.use("Back to the form")
+	n.expectCLI("revoked", "tokens", "revoke", given.ID)
+	page.fillAndClick("Back to the form")
 	page.shows("This link does not work")
 	page.call("Page.navigate", map[string]any{"url": proxy.URL + "/flows/do"})
 	page.shows("Ann", "What you have started", "It did not work")
-	page.usable(axe, "list")
+	page.checkAccessibility(axe, "list")
 
-	n.said("f575bd89", "submit", "--result", "office/monthly_report", sales, "2026-12-01")
+	n.expectCLI("f575bd89", "submit", "--result", "office/monthly_report", sales, "2026-12-01")
 }

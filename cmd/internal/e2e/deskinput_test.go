@@ -30,12 +30,12 @@ def book(sales: File, fee: Decimal, days: list[date] = []):
     return {"total": sum(amounts(sales)) + fee, "noise": 0.1 + 0.2, "days": days}
 `
 
-// TestDeskInput has a person with a German browser type local spellings and send doubtful files.
+// TestDeskInput enters locale-specific formats and uploads questionable files in a German browser.
 func TestDeskInput(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
-	axe := accessibility(t)
+	axe := accessibilityScript(t)
 	m := newMesh(t)
 	m.write("accounts.py", accounts)
 	n := m.add("--repo", "accounts")
@@ -50,7 +50,7 @@ func TestDeskInput(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/do/book", "--accept-lang=de-DE")
 	page.call("Emulation.setLocaleOverride", map[string]any{"locale": "de-DE"})
 	page.shows("Fee")
-	page.is("1,5", "(1.5).toLocaleString()")
+	page.awaitEval("1,5", "(1.5).toLocaleString()")
 
 	// No file system here can hold this name.
 	page.eval(`{
@@ -58,7 +58,7 @@ func TestDeskInput(t *testing.T) {
 		dragged.items.add(new File(["x"], "` + strings.Repeat("請", 120) + `.csv"));
 		document.querySelector(".drop").dispatchEvent(new DragEvent("drop", { dataTransfer: dragged }));
 	}`)
-	page.use("Start", "field-fee", "1.200", "field-days", "01/02/2026")
+	page.fillAndClick("Start", "field-fee", "1.200", "field-days", "01/02/2026")
 	page.shows("The name of this file is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
 
 	offline := func(is bool) {
@@ -66,26 +66,26 @@ func TestDeskInput(t *testing.T) {
 	}
 	page.call("Network.enable", nil)
 	offline(true)
-	page.choose("sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
-	page.use("Start", "field-fee", "1.234,56", "field-days", "31.12.2026")
+	page.chooseFiles("sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
+	page.fillAndClick("Start", "field-fee", "1.234,56", "field-days", "31.12.2026")
 	page.shows("Press Start to send it again")
 	offline(false)
-	page.use("Start")
+	page.fillAndClick("Start")
 	page.shows("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)
 
 	// The second run takes the amounts from the cache, and still has the warning.
 	const warning = "The column due of sales.csv has years with two digits"
 	for _, again := range []string{"Change something and try again", "Back to the form"} {
-		page.use(again)
-		page.choose("sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))
-		page.use("Start")
+		page.fillAndClick(again)
+		page.chooseFiles("sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))
+		page.fillAndClick("Start")
 		page.shows("Done", "5884.56", "2026-12-31", "Please check", warning)
-		page.is("false", `/for programmers|0\.30000/.test(document.body.innerText)`)
+		page.awaitEval("false", `/for programmers|0\.30000/.test(document.body.innerText)`)
 		if run := page.eval(`new URLSearchParams(location.search).get("run")`); again != "Back to the form" {
-			n.said(warning, "logs", run)
-		} else if log := n.said("for programmers", "logs", run); strings.Contains(log, warning) {
+			n.expectCLI(warning, "logs", run)
+		} else if log := n.expectCLI("for programmers", "logs", run); strings.Contains(log, warning) {
 			t.Errorf("the file was read again: %s", log)
 		}
 	}
-	page.usable(axe, "warnings")
+	page.checkAccessibility(axe, "warnings")
 }

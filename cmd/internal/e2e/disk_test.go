@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// smallDisk gives a node that is not there yet a disk of its own, in memory, or skips the test
-// where that is not possible.
+// smallDisk gives a node that has not been added yet its own in-memory disk, or skips the test if
+// that is not possible.
 func (m *mesh) smallDisk(name string, mib int) {
 	m.t.Helper()
 	if os.Geteuid() != 0 {
@@ -28,8 +28,8 @@ func (m *mesh) smallDisk(name string, mib int) {
 	m.t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
 }
 
-// fill leaves so much on the disk of a node; freeing undoes it.
-func (n *node) fill(left int64) {
+// fillDisk fills the node's disk until the given number of bytes is left. freeDisk undoes it.
+func (n *node) fillDisk(left int64) {
 	n.m.t.Helper()
 	ballast := filepath.Join(n.dir, "ballast")
 	_ = os.Remove(ballast)
@@ -45,12 +45,12 @@ func (n *node) fill(left int64) {
 	chunk := make([]byte, 64<<10)
 	for size := int64(s.Bavail)*s.Bsize - left; size > 0; size -= int64(len(chunk)) {
 		if _, err := f.Write(chunk[:min(size, int64(len(chunk)))]); err != nil {
-			return // it is full
+			return // the disk is full
 		}
 	}
 }
 
-func (n *node) freeing() {
+func (n *node) freeDisk() {
 	n.m.t.Helper()
 	if err := os.Remove(filepath.Join(n.dir, "ballast")); err != nil {
 		n.m.t.Fatal(err)
@@ -76,15 +76,15 @@ func TestFullDisks(t *testing.T) {
 		if _, err := m.result(n, run, waitTimeout); err != nil {
 			t.Fatal(err)
 		}
-		n.said(token[:1000], "runs", "result", run)
+		n.expectCLI(token[:1000], "runs", "result", run)
 	}
 	large(m.nodes[0], "before")
 
-	// The leader's disk: the lead goes to a node with room, all goes on, and bulk is kept
-	// elsewhere.
+	// The leader's disk: leadership moves to a node with free space, work continues, and bulk data
+	// is stored elsewhere.
 	first := m.leader()
 	rest := m.others(first)
-	first.fill(reserve - 5<<20)
+	first.fillDisk(reserve - 5<<20)
 	await(t, waitTimeout, func() string {
 		if m.leader() == first {
 			return "a node without room leads"
@@ -95,7 +95,7 @@ func TestFullDisks(t *testing.T) {
 		large(n, fmt.Sprint("one", i))
 		m.submit(n, "parent", fmt.Sprint("p", i), "")
 	}
-	rest[0].said(first.name+`.*alive, disk full`, "nodes")
+	rest[0].expectCLI(first.name+`.*alive, disk full`, "nodes")
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, []byte("content of a file"), 0o600); err != nil {
 		t.Fatal(err)
@@ -103,14 +103,14 @@ func TestFullDisks(t *testing.T) {
 	if o := first.cli("blobs", "put", file); o.status == 0 || !strings.Contains(o.stderr, "cannot store a blob: the disk is full: node "+first.name+" has ") {
 		t.Error(o)
 	}
-	rest[0].said(`^[0-9a-f]{64}`, "blobs", "put", file)
+	rest[0].expectCLI(`^[0-9a-f]{64}`, "blobs", "put", file)
 	m.settle(waitTimeout)
 
-	// All disks: nothing new is begun, what runs goes on, what was is read.
+	// All disks: nothing new starts, running work continues, and existing data can be read.
 	held := m.submit(m.nodes[1], "single", "held", "held")
-	m.begun("held")
+	m.awaitStart("held")
 	for _, n := range rest {
-		n.fill(reserve - 5<<20)
+		n.fillDisk(reserve - 5<<20)
 	}
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
@@ -121,12 +121,12 @@ func TestFullDisks(t *testing.T) {
 			return ""
 		})
 	}
-	m.open("held")
+	m.openGate("held")
 	for _, n := range m.nodes {
 		m.value(n, held)
 	}
 	for _, n := range m.nodes {
-		n.freeing()
+		n.freeDisk()
 	}
 	freed := time.Now()
 	for _, n := range m.nodes {
@@ -139,12 +139,12 @@ func TestFullDisks(t *testing.T) {
 	}
 	t.Logf("new runs were accepted by all nodes %s after there was room again", time.Since(freed).Round(time.Millisecond))
 
-	// To the last byte, one node after the other: nobody dies, nothing that was acknowledged is
-	// lost.
+	// Fill the disks completely, one node at a time: no node dies, and nothing that was
+	// acknowledged is lost.
 	for i, n := range m.nodes {
-		n.fill(0)
+		n.fillDisk(0)
 		for k := range 20 {
-			run, err := m.trigger(t.Context(), m.others(n), "parent", fmt.Sprintf("last%d.%d", i, k), "")
+			run, err := m.submitWithFailover(t.Context(), m.others(n), "parent", fmt.Sprintf("last%d.%d", i, k), "")
 			if err == nil {
 				_, err = m.result(m.others(n)[0], run, waitTimeout)
 			}
@@ -152,7 +152,7 @@ func TestFullDisks(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// It is behind, says so and why, and clients notice nothing.
+		// The node reports that it is behind and why, and clients are unaffected.
 		await(t, waitTimeout, func() string {
 			if err := n.client.Readyz(t.Context()); err == nil || !strings.Contains(err.Error(), "the disk is full") {
 				return fmt.Sprintf("%s is ready, or says something else: %v", n.name, err)
@@ -161,8 +161,8 @@ func TestFullDisks(t *testing.T) {
 		})
 		run := m.submit(n, "single", fmt.Sprint("behind", i), "")
 		m.value(n, run)
-		n.said(run, "runs", "list")
-		n.freeing()
+		n.expectCLI(run, "runs", "list")
+		n.freeDisk()
 		m.ready()
 	}
 	for _, n := range m.nodes {

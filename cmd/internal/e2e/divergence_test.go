@@ -103,7 +103,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 	n := m.add("--repo", "divergent")
 	m.ready()
 	inspect := func(name, want string) (run, text string) {
-		run = submitted(n, "divergent/"+name)
+		run = submitNoWait(n, "divergent/"+name)
 		await(t, waitTimeout, func() string {
 			if text = n.cli("runs", "inspect", run).stdout; !strings.Contains(text, want) {
 				return name + " shows no " + want + ":\n" + text
@@ -126,10 +126,10 @@ func TestDivergenceAndSleep(t *testing.T) {
 	inspect("inflated", "count twice")
 	inspect("forgetful", "the variable 'references' lacks")
 	run, _ := inspect("nap", "use coflux.sleep()")
-	n.said(``, "runs", "cancel", run)
+	n.expectCLI(``, "runs", "cancel", run)
 
 	run, _ = inspect("sleeper", "1:2 divergent/sleeper") // the next attempt waits without a process
-	n.said(`(?s)now\(\) returned .*slept from .* for 3d`, "runs", "observations", run)
+	n.expectCLI(`(?s)now\(\) returned .*slept from .* for 3d`, "runs", "observations", run)
 }
 
 const saga = `
@@ -164,10 +164,10 @@ func TestTheWebUIAsksBeforeItForgetsAFailure(t *testing.T) {
 	m.write("saga.py", saga)
 	n := m.add("--repo", "saga")
 	m.ready()
-	run := submitted(n, "saga/order")
+	run := submitNoWait(n, "saga/order")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("Retry from failure")
 	page.eval(`window.confirm = (text) => { window.asked = text; return true; }; document.querySelector(".actions .primary").click()`)
 	page.shows("This attempt does not replay that failure")
-	page.is("true", `/charge .* went on to call release/.test(window.asked)`)
+	page.awaitEval("true", `/charge .* went on to call release/.test(window.asked)`)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// curious has two workflows that ask the same question.
-const curious = `
+// curiousModule has two workflows with the same prompt.
+const curiousModule = `
 import flows
 from coflux import Prompt, workflow
 
@@ -25,33 +25,33 @@ def stays(token):
     return moves.fn(token)
 `
 
-// TestAStoppingNodeWithAQuestion stops nodes that may wait for what they run forever. A durable run
-// that waits for a person goes on elsewhere. For another one the node says what it waits for, until
-// a second signal ends it.
+// TestAStoppingNodeWithAQuestion stops nodes that may wait forever for their executions. A durable
+// run that waits for user input resumes on another node. For any other run, the node reports what
+// it is waiting for until a second signal stops it.
 func TestAStoppingNodeWithAQuestion(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("curious.py", curious)
+	m.write("curious.py", curiousModule)
 	for range 3 {
 		m.add("--repo", "curious", "--drain-timeout", "0s")
 	}
 	m.ready()
-	run := submitted(m.nodes[0], "curious/moves", `"durable"`)
-	at := m.where(m.begun("durable"))
-	question := m.nodes[0].pending(run)
-	at.stopped()
+	run := submitNoWait(m.nodes[0], "curious/moves", `"durable"`)
+	at := m.nodeOfEffect(m.awaitStart("durable"))
+	question := m.nodes[0].awaitPrompt(run)
+	at.gracefulStop()
 	other := m.others(at)[0]
-	other.said(``, "inputs", "respond", question, `"yes"`)
+	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
 	if got := m.value(other, run); got != `"yes"` {
 		t.Errorf("the durable run gave %s", got)
 	}
 	at.start()
 	m.ready()
 
-	run = submitted(other, "curious/stays", `"plain"`)
-	at = m.where(m.begun("plain"))
-	question = other.pending(run)
+	run = submitNoWait(other, "curious/stays", `"plain"`)
+	at = m.nodeOfEffect(m.awaitStart("plain"))
+	question = other.awaitPrompt(run)
 	at.signal(t, syscall.SIGTERM)
 	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(at.log); strings.Contains(string(text), "waits for an answer to input "+question) {

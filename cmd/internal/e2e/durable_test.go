@@ -13,32 +13,31 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// durableSteps is how many steps the workflow of TestDurable makes, each followed by the loss of
-// what runs it.
+// durableSteps is the number of steps in the workflow of TestDurable. Its node or process is killed
+// after each step.
 const durableSteps = 10
 
-// TestDurable runs a durable workflow of ten steps. After each of them what runs the workflow is
-// killed: the node, or the process alone. It goes on with the next step each time, and no step is
-// run twice.
+// TestDurable runs a durable workflow of ten steps. After each step it kills the workflow's node,
+// or only its process. The workflow resumes at the next step each time, and no step runs twice.
 func TestDurable(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
-	run := m.tunnel(m.nodes[0], "deep", durableSteps)
+	run := m.submitTunnel(m.nodes[0], "deep", durableSteps)
 	for k := range durableSteps {
-		body := m.dug("deep", k)
-		at := m.where(body)
+		body := m.awaitStepResult("deep", k)
+		at := m.nodeOfEffect(body)
 		if k%3 == 2 {
 			if err := syscall.Kill(body.PID, syscall.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			m.open(fmt.Sprintf("deep-%d", k))
+			m.openGate(fmt.Sprintf("deep-%d", k))
 			continue
 		}
-		at.killed()
-		m.open(fmt.Sprintf("deep-%d", k))
+		at.hardKill()
+		m.openGate(fmt.Sprintf("deep-%d", k))
 		if k+1 < durableSteps {
-			m.dug("deep", k+1) // while the node is down
+			m.awaitStepResult("deep", k+1) // while the node is down
 		}
 		at.start()
 	}
@@ -62,13 +61,13 @@ func TestDurable(t *testing.T) {
 	}
 }
 
-// TestDurableGivesUp kills the process of a durable workflow that comes no further: the third loss
-// ends it, with a sentence.
+// TestDurableGivesUp kills the process of a durable workflow that makes no progress. The third loss
+// ends the run with an error message.
 func TestDurableGivesUp(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.nodes[0]
-	run := m.tunnel(n, "stuck", 3)
+	run := m.submitTunnel(n, "stuck", 3)
 	for attempt := 1; attempt <= 4; attempt++ { // the first one completes a step
 		var body effect
 		await(t, waitTimeout, func() string {
@@ -114,9 +113,9 @@ def errand(token):
         return [got, "abandoned"]
 `
 
-// TestDurableSurvivesTheNodeOfItsTask kills the node on which a task of a durable workflow runs,
-// while the workflow waits on another one. The run was submitted with nothing but its name and
-// arguments. The task is called again; one with restart=False is not.
+// TestDurableSurvivesTheNodeOfItsTask kills the node that runs a task of a durable workflow, while
+// the workflow waits on another node. The run is submitted with only its name and arguments. The
+// task is restarted, unless it has restart=False.
 func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -136,26 +135,26 @@ func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 		if err := json.Unmarshal([]byte(r.body), &submitted); err != nil || r.status != http.StatusOK {
 			t.Fatalf("status %d: %s", r.status, r.body)
 		}
-		if task = m.begun(token + ".again"); m.where(task) != m.where(m.begun(token)) {
+		if task = m.awaitStart(token + ".again"); m.nodeOfEffect(task) != m.nodeOfEffect(m.awaitStart(token)) {
 			run = submitted.RunID
 		}
 	}
-	m.where(task).killed()
-	await(t, waitTimeout, func() string { // its body dies a moment later, and must not go through the gate
+	m.nodeOfEffect(task).hardKill()
+	await(t, waitTimeout, func() string { // its process dies shortly afterwards, and must not pass the gate
 		if alive(task.PID) {
 			return "the body of the dead node is alive"
 		}
 		return ""
 	})
-	m.open(token + "-again")
-	once := m.where(m.begun(token + ".once"))
+	m.openGate(token + "-again")
+	once := m.nodeOfEffect(m.awaitStart(token + ".once"))
 	for _, n := range m.nodes {
 		if n != once && !slices.Contains(m.running(), n) {
 			n.start()
 		}
 	}
 	m.ready()
-	once.killed()
+	once.hardKill()
 	if got := compact(m.value(m.others(once)[0], run)); got != fmt.Sprintf(`["%s.again","abandoned"]`, token) {
 		t.Errorf("the workflow gave %s", got)
 	}
@@ -165,9 +164,9 @@ func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 	}
 }
 
-// dug waits until the workflow has got the result of its step k, and gives the latest line that
-// says so.
-func (m *mesh) dug(token string, k int) (line effect) {
+// awaitStepResult waits until the workflow has received the result of step k, and returns the
+// latest line that records it.
+func (m *mesh) awaitStepResult(token string, k int) (line effect) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		line = effect{}
@@ -184,9 +183,10 @@ func (m *mesh) dug(token string, k int) (line effect) {
 	return line
 }
 
-// tunnel starts the durable workflow as people do: the command line sends its options along.
-func (m *mesh) tunnel(n *node, token string, steps int) (run string) {
+// submitTunnel starts the durable workflow tunnel as users do, through the CLI, which sends the
+// workflow's options with it.
+func (m *mesh) submitTunnel(n *node, token string, steps int) (run string) {
 	m.t.Helper()
-	said := n.said(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/tunnel", `"`+token+`"`, strconv.Itoa(steps))
+	said := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/tunnel", `"`+token+`"`, strconv.Itoa(steps))
 	return strings.TrimSuffix(strings.Fields(said)[3], ").")
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestLeaderDiesWhileChildRuns kills the leader while a child runs on a node that stays: the run
-// completes, each body once.
+// TestLeaderDiesWhileChildRuns kills the leader while a child runs on a surviving node. The run
+// completes, and each task body runs once.
 func TestLeaderDiesWhileChildRuns(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -26,19 +26,19 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 		}
 		token = "t" + strconv.Itoa(i)
 		run = m.submit(m.others(leader)[i%2], "parent", token, token)
-		parent, child = m.begun(token), m.begun(token+".1")
-		if m.where(child) != leader && m.where(parent) != leader {
+		parent, child = m.awaitStart(token), m.awaitStart(token+".1")
+		if m.nodeOfEffect(child) != leader && m.nodeOfEffect(parent) != leader {
 			break
 		}
-		m.open(token)
+		m.openGate(token)
 		m.value(leader, run)
 	}
-	leader.killed()
+	leader.hardKill()
 	began := time.Now()
 	through := m.others(leader)[0]
 	other := m.submit(through, "single", "after", "")
 	t.Logf("a submission was taken %s after the death of the leader", time.Since(began).Round(time.Millisecond))
-	m.open(token)
+	m.openGate(token)
 	want := fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	for _, n := range m.running() {
 		if got := compact(m.value(n, run)); got != want {
@@ -52,8 +52,8 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 	m.verify(true)
 }
 
-// TestFailoverTimes measures how long nobody takes submissions when the leader goes, and until all
-// know of it. The bounds are for a machine that is busy with other things.
+// TestFailoverTimes measures how long submissions are unavailable after the leader fails, and how
+// long all nodes take to detect the failure. The bounds allow for a busy machine.
 func TestFailoverTimes(t *testing.T) {
 	slow(t)
 	m := startMesh(t, 3)
@@ -63,19 +63,19 @@ func TestFailoverTimes(t *testing.T) {
 		bound        time.Duration // of the median
 		end          func(*node)
 	}{
-		{"F1 kill", "p50 0.7 s, p99 1.5 s", 7, 2 * time.Second, (*node).killed},
+		{"F1 kill", "p50 0.7 s, p99 1.5 s", 7, 2 * time.Second, (*node).hardKill},
 		{"F2 stop", "p50 0.8 s, p99 1.5 s", 5, 2 * time.Second, func(n *node) { n.signal(t, syscall.SIGSTOP) }},
 		{"F3 terminate", "p99 0.1 s", 5, time.Second, func(n *node) { n.signal(t, syscall.SIGTERM) }},
 	} {
 		var gaps, known []time.Duration
 		for i := range tt.trials {
-			m.settle(waitTimeout) // what the last trial began is not to be lost with this one's leader
+			m.settle(waitTimeout) // so that the last trial's runs are not lost with this leader
 			leader := m.leader()
 			survivors := m.others(leader)
 			tt.end(leader)
 			began := time.Now()
 			noticed := make(chan time.Duration)
-			go func() { noticed <- m.noticed(began, leader, survivors) }()
+			go func() { noticed <- m.awaitFailureDetected(began, leader, survivors) }()
 			gaps = append(gaps, m.firstAccepted(began, survivors, fmt.Sprintf("%s%d", tt.name, i)))
 			known = append(known, <-noticed)
 			switch {
@@ -87,7 +87,7 @@ func TestFailoverTimes(t *testing.T) {
 			}
 			m.ready()
 		}
-		t.Logf("%s: gap %s (target %s); known by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, figures(gaps), tt.target, figures(known))
+		t.Logf("%s: gap %s (target %s); known by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, formatPercentiles(gaps), tt.target, formatPercentiles(known))
 		if p50 := gaps[len(gaps)/2]; p50 > tt.bound {
 			t.Errorf("%s: the median is %s, more than %s", tt.name, p50, tt.bound)
 		}
@@ -96,15 +96,15 @@ func TestFailoverTimes(t *testing.T) {
 	m.verify(true)
 }
 
-// figures sorts times and tells their distribution.
-func figures(d []time.Duration) string {
+// formatPercentiles sorts d and describes its distribution.
+func formatPercentiles(d []time.Duration) string {
 	slices.Sort(d)
 	ms := func(i int) time.Duration { return d[i].Round(time.Millisecond) }
 	return fmt.Sprintf("p50 %s, p90 %s, worst of %d %s", ms(len(d)/2), ms(len(d)*9/10), len(d), ms(len(d)-1))
 }
 
-// noticed waits until all these nodes have noticed that one is not well.
-func (m *mesh) noticed(began time.Time, gone *node, by []*node) time.Duration {
+// awaitFailureDetected waits until all nodes in by have detected that gone is unhealthy.
+func (m *mesh) awaitFailureDetected(began time.Time, gone *node, by []*node) time.Duration {
 	poll(waitTimeout, func() string {
 		for _, n := range by {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
@@ -124,7 +124,7 @@ func (m *mesh) noticed(began time.Time, gone *node, by []*node) time.Duration {
 	return time.Since(began)
 }
 
-// firstAccepted asks all survivors every 3 ms and returns when the first one has taken a
+// firstAccepted submits to all survivors every 3 ms, and returns when the first one accepts a
 // submission.
 func (m *mesh) firstAccepted(began time.Time, survivors []*node, trial string) time.Duration {
 	m.t.Helper()
@@ -135,8 +135,8 @@ func (m *mesh) firstAccepted(began time.Time, survivors []*node, trial string) t
 	for i, n := range survivors {
 		wg.Go(func() {
 			for k := 0; ctx.Err() == nil; k++ {
-				// Few of those that wait at the node are enough: each is answered as soon as
-				// somebody leads.
+				// A few pending requests per node are enough: each is answered as soon as there is
+				// a leader.
 				short, end := context.WithTimeout(ctx, 5*time.Second)
 				_, err := m.try(short, n, "single", fmt.Sprintf("%s.%d.%d", trial, i, k), "")
 				end()

@@ -13,9 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// watching begins a module whose workflows append lines to the file seen. DROP is an empty
-// directory.
-func (m *mesh) watching() (code, drop string) {
+// watchModuleHeader returns the start of a module whose workflows append lines to the file "seen".
+// DROP is an empty directory.
+func (m *mesh) watchModuleHeader() (code, drop string) {
 	drop = filepath.Join(m.dir, "drop")
 	m.drop(".", "")
 	return fmt.Sprintf(`import os
@@ -31,7 +31,8 @@ def note(*words):
 `, drop, filepath.Join(m.dir, "seen")), drop
 }
 
-// drop delivers a file, always with the same time. A name that ends with a dot is a directory.
+// drop delivers a file with a fixed modification time. A name that ends with a dot creates a
+// directory.
 func (m *mesh) drop(name, text string) {
 	m.t.Helper()
 	path, temporary, fixed := filepath.Join(m.dir, "drop", name), filepath.Join(m.dir, "temporary"), time.Unix(1e9, 0)
@@ -51,8 +52,8 @@ func (m *mesh) must(err error) {
 	}
 }
 
-// seen waits until the lines that begin with a word are the wanted ones, in this order.
-func (m *mesh) seen(word string, want ...string) {
+// awaitSeenLines waits until the lines that begin with word equal want, in order.
+func (m *mesh) awaitSeenLines(word string, want ...string) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		text, _ := os.ReadFile(filepath.Join(m.dir, "seen"))
@@ -69,8 +70,8 @@ func (m *mesh) seen(word string, want ...string) {
 	})
 }
 
-// inspected waits until 'coflux triggers inspect' has all the texts.
-func (n *node) inspected(trigger string, texts ...string) {
+// awaitTriggerInspect waits until the output of 'coflux triggers inspect' contains all the strings.
+func (n *node) awaitTriggerInspect(trigger string, texts ...string) {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		out := n.cli("triggers", "inspect", trigger)
@@ -87,7 +88,7 @@ func TestFileTriggers(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	code, drop := m.watching()
+	code, drop := m.watchModuleHeader()
 	m.write("office.py", code+`
 @workflow(on=new_files(DROP + "/inbox/*.csv", rest=0, every=1))
 def inbox(path: Path):
@@ -132,27 +133,27 @@ def nas(file: File):
 	}
 	n := m.add("--repo", "office")
 	m.ready()
-	m.seen("ledger", numbers...)
+	m.awaitSeenLines("ledger", numbers...)
 
 	m.drop("inbox/balance.csv", "1")
-	m.seen("inbox", "1")
+	m.awaitSeenLines("inbox", "1")
 	m.drop("inbox/balance.csv", "2")
-	m.seen("inbox", "1", "2")
+	m.awaitSeenLines("inbox", "1", "2")
 	m.drop("inbox/balance.csv", "x")
-	n.inspected("inbox", "completed", "Failed runs", "balance.csv  ValueError")
+	n.awaitTriggerInspect("inbox", "completed", "Failed runs", "balance.csv  ValueError")
 
-	m.seen("nas", "nas/a.csv")
-	n.inspected("nas", "moved to a subfolder after their run: "+drop+"/nas/done/a.csv")
+	m.awaitSeenLines("nas", "nas/a.csv")
+	n.awaitTriggerInspect("nas", "moved to a subfolder after their run: "+drop+"/nas/done/a.csv")
 	m.drop("nas/b/a.csv", "1")
-	m.seen("nas", "nas/a.csv", "nas/b/a.csv")
-	m.seen("read", "nas/a.csv") // the origin is no part of the cache key
+	m.awaitSeenLines("nas", "nas/a.csv", "nas/b/a.csv")
+	m.awaitSeenLines("read", "nas/a.csv") // the origin is not part of the cache key
 }
 
 func TestRenamingATrigger(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	code, drop := m.watching()
+	code, drop := m.watchModuleHeader()
 	n := m.add()
 	m.ready()
 	project := t.TempDir()
@@ -181,20 +182,20 @@ def after():
 	m.drop("1.csv", "")
 	says(deploy("a", csv), "trigger added: books/a watches "+drop+"/*.csv")
 	m.findWorkspace()
-	m.seen("booked", "a 1.csv")
+	m.awaitSeenLines("booked", "a 1.csv")
 
 	says(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b", "books/after follows books/a, which does not exist")
 	m.drop("2.csv", "")
-	m.seen("booked", "a 1.csv", "b 2.csv")
+	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv")
 	says(n.cli("rollback", "books"), "trigger renamed: books/b to books/a")
 	m.drop("3.CSV", "")
 	says(deploy("a", csv+`, DROP + "/*.CSV", name="books", expect="0 8 * * *"`), "trigger changed: books/a", "also old ones", "no alert on 'missed'")
-	m.seen("booked", "a 1.csv", "b 2.csv", "a 3.CSV")
+	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV")
 
 	n.cli("triggers", "pause", "books") // its name=
 	says(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
 	says(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: the trigger books/d looks like books/c", "no longer paused", "trigger removed: books/c")
-	m.seen("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
+	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
 }
 
 // Each node in turn has an empty mount point in place of the share, so that one of them is the node
@@ -206,7 +207,7 @@ func TestAnUnmountedShare(t *testing.T) {
 		t.Skip("needs mount namespaces")
 	}
 	m := newMesh(t)
-	code, drop := m.watching()
+	code, drop := m.watchModuleHeader()
 	m.write("shares.py", code+`
 @task
 def size(path: Path):
@@ -245,7 +246,7 @@ def load_copy(file: File):
 		if i == 0 {
 			blind.cli("triggers", "resume", "load", "load_copy")
 		}
-		blind.inspected("load", "the nodes see different folders: "+blind.name+" does not see")
+		blind.awaitTriggerInspect("load", "the nodes see different folders: "+blind.name+" does not see")
 		for _, dir := range []string{"", "below/", "", "below/"} {
 			files++
 			m.drop(dir+strconv.Itoa(files), "")

@@ -55,11 +55,11 @@ def endless(token):
         os.write(1, b"z" * 65536)
 `
 
-// memoryBound is how much a node's memory may grow while bodies flood it: the queue of the journal
-// (8 MiB), what is on its way, and garbage.
+// memoryBound is how much a node's memory may grow while task bodies flood it with output. It
+// covers the journal queue (8 MiB), data in flight, and garbage.
 const memoryBound = 96 << 20
 
-// resident is the process's memory in bytes: its peak since it started, or now.
+// resident returns the peak or current memory usage of a process, in bytes.
 func resident(t *testing.T, pid int, what string) int {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -74,8 +74,8 @@ func resident(t *testing.T, pid int, what string) int {
 	return n << 10
 }
 
-// TestFloodOfOutput has bodies that write without end: the node's memory stays bounded, other runs
-// go on, and so does what the flooding body asks for.
+// TestFloodOfOutput runs task bodies that write nonstop. The node's memory stays bounded, and both
+// other runs and the flooding body's own requests make progress.
 func TestFloodOfOutput(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -83,14 +83,14 @@ func TestFloodOfOutput(t *testing.T) {
 	m.write("floods.py", floods)
 	n := m.add("--repo", "flows", "--repo", "floods", "--concurrency", "4")
 	m.ready()
-	n.said(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
+	n.expectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
 	before := resident(t, n.pid(), "VmRSS")
 
-	seconds := "1" // more than memoryBound holds
+	seconds := "1" // produces more than memoryBound
 	if os.Getenv("COFLUX_SLOW") != "" {
 		seconds = "3"
 	}
-	run := submitted(n, "floods/all_ways", seconds)
+	run := submitNoWait(n, "floods/all_ways", seconds)
 	others := 0
 	await(t, waitTimeout, func() string {
 		asked := time.Now()
@@ -115,9 +115,9 @@ func TestFloodOfOutput(t *testing.T) {
 		t.Errorf("the last line is missing: status %d, stderr %s, the end: %.300s", o.status, o.stderr, o.stdout[max(0, len(o.stdout)-300):])
 	}
 
-	run = submitted(n, "floods/endless", `"endless"`)
-	line := m.begun("endless")
-	n.said(``, "runs", "cancel", run)
+	run = submitNoWait(n, "floods/endless", `"endless"`)
+	line := m.awaitStart("endless")
+	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
 		if alive(line.PID) {
 			return "the cancelled flood goes on"
@@ -126,9 +126,9 @@ func TestFloodOfOutput(t *testing.T) {
 	})
 }
 
-// submitted starts a run and does not wait for it.
-func submitted(n *node, args ...string) string {
+// submitNoWait starts a run without waiting for it.
+func submitNoWait(n *node, args ...string) string {
 	n.m.t.Helper()
-	said := n.said(`\(run: R\w+\)`, append([]string{"submit", "--no-wait"}, args...)...)
+	said := n.expectCLI(`\(run: R\w+\)`, append([]string{"submit", "--no-wait"}, args...)...)
 	return strings.TrimSuffix(said[strings.LastIndex(said, " ")+1:], ").")
 }

@@ -23,8 +23,8 @@ func (f *format) effects() map[string]int {
 	return counts
 }
 
-// returns waits for the end of a run and compares its result with compact JSON.
-func (f *format) returns(run, want string) {
+// expectResult waits for a run to finish and compares its result with compact JSON.
+func (f *format) expectResult(run, want string) {
 	f.t.Helper()
 	f.coflux("runs", "inspect", "--wait", run)
 	if got := compact(f.coflux("runs", "result", run)); got != want {
@@ -44,26 +44,26 @@ func (f *format) answer(prompt, value string) {
 func (f *format) replay() {
 	f.t.Helper()
 	// The result has the comment of the old call, which is not part of the key.
-	f.returns(submitted(f.asked, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
-	f.returns(submitted(f.asked, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
-	f.says(`^3\s*$`, "submit", "--result", "replay/cached_workflow", `{"b": 1, "a": 2}`)
+	f.expectResult(submitNoWait(f.asked, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
+	f.expectResult(submitNoWait(f.asked, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
+	f.expectOutput(`^3\s*$`, "submit", "--result", "replay/cached_workflow", `{"b": 1, "a": 2}`)
 
 	// A repeated first prompt, or a second one with a new key, would leave this run waiting.
 	f.answer(f.runs["calls"]+"/i2", `"ship"`)
-	f.returns(f.runs["calls"], `[[],[1,2,3],true,"from the child",5,"ship",4]`)
-	f.returns(f.runs["batches"], `[8955050,[0,10,20,30,40,50,60,70,80]]`)
-	f.returns(f.runs["interrupted"], `[5,"abandoned"]`)
+	f.expectResult(f.runs["calls"], `[[],[1,2,3],true,"from the child",5,"ship",4]`)
+	f.expectResult(f.runs["batches"], `[8955050,[0,10,20,30,40,50,60,70,80]]`)
+	f.expectResult(f.runs["interrupted"], `[5,"abandoned"]`)
 	f.answer(f.runs["suspended"]+"/i1", `"go"`)
-	f.returns(f.runs["suspended"], `["dict","set","dataclass","go"]`)
-	f.says(f.runs["batches"], "runs", "list", "--label", "team=core")
+	f.expectResult(f.runs["suspended"], `["dict","set","dataclass","go"]`)
+	f.expectOutput(f.runs["batches"], "runs", "list", "--label", "team=core")
 
 	f.coflux("runs", "repair", f.runs["broken unrepaired"], "--arg", "3=3", "--no-wait")
 	f.coflux("runs", "rerun", f.runs["broken alone"], "--no-wait")
 	for name, share := range map[string]string{"unrepaired": "28", "argument": "42", "value": "21", "alone": "12"} {
 		f.answer(f.runs["broken "+name]+"/i1", `"ok"`)
-		f.returns(f.runs["broken "+name], "["+share+`,"ok"]`)
+		f.expectResult(f.runs["broken "+name], "["+share+`,"ok"]`)
 	}
-	f.says("by phone", "runs", "inspect", f.runs["broken value"], "-o", "json")
+	f.expectOutput("by phone", "runs", "inspect", f.runs["broken value"], "-o", "json")
 
 	effects := f.effects()
 	// Bytecode, which Cache(code=True) hashes, and the pickle of a Path depend on the Python

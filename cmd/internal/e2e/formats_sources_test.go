@@ -26,7 +26,7 @@ func (f *format) triggers() {
 	); err != nil {
 		f.t.Fatal(err)
 	}
-	f.says("paused", "triggers", "inspect", "bill")
+	f.expectOutput("paused", "triggers", "inspect", "bill")
 	f.coflux("triggers", "resume", "bill")
 	for _, name := range []string{"load", "confirm", "pack", "bill"} {
 		f.coflux("triggers", "look", name)
@@ -100,8 +100,8 @@ func (f *format) calendars() {
 			f.t.Errorf("moved is due at %s, want %s", due, want)
 		}
 	}
-	f.says("2090-01-06.*Closed", "calendars", "inspect", "shop", "2090", "-o", "json")
-	f.says("DE-HE", "calendars", "list")
+	f.expectOutput("2090-01-06.*Closed", "calendars", "inspect", "shop", "2090", "-o", "json")
+	f.expectOutput("DE-HE", "calendars", "list")
 }
 
 // retained reports whether something that was stored with the webhook delivery, and is kept for the
@@ -115,8 +115,8 @@ func (f *format) retained(kept time.Duration) bool {
 	return time.Since(written) < kept-time.Hour
 }
 
-// answers sends a request, and compares the status and a part of the compact reply.
-func (f *format) answers(status int, part, method, target, body string, header ...string) {
+// expectReply sends a request, and checks the status and a substring of the compact reply.
+func (f *format) expectReply(status int, part, method, target, body string, header ...string) {
 	f.t.Helper()
 	if r := roundTrip(f.asked, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), part) {
 		f.t.Errorf("%s %s answers %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, part)
@@ -131,7 +131,7 @@ func (f *format) webhooks() {
 		f.t.Helper()
 		mac := hmac.New(sha256.New, []byte(f.runs[secret+" secret"]))
 		_, _ = mac.Write([]byte(body))
-		f.answers(status, part, http.MethodPost, f.runs[name+" path"], body,
+		f.expectReply(status, part, http.MethodPost, f.runs[name+" path"], body,
 			"X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)), "X-GitHub-Event", "tag", "X-GitHub-Delivery", delivery)
 	}
 	if f.retained(3 * 24 * time.Hour) {
@@ -147,19 +147,19 @@ func (f *format) webhooks() {
 func (f *format) desk() {
 	f.t.Helper()
 	run, ann := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
-	f.returns(run, `"sales.csv has north in December"`)
+	f.expectResult(run, `"sales.csv has north in December"`)
 	var desk struct{ Workflows []struct{ Target string } }
 	r := roundTrip(f.asked, http.MethodGet, "/api/desk", "", ann...)
 	if err := json.Unmarshal([]byte(r.stdout), &desk); err != nil || len(desk.Workflows) != 1 || desk.Workflows[0].Target != "summary" {
 		f.t.Errorf("the desk offers %s, want only summary", r.stdout)
 	}
-	f.answers(http.StatusForbidden, "", http.MethodGet, "/api/nodes", "", ann...)
-	f.answers(http.StatusNotFound, "", http.MethodGet, "/api/desk/run?runId="+run, "")
+	f.expectReply(http.StatusForbidden, "", http.MethodGet, "/api/nodes", "", ann...)
+	f.expectReply(http.StatusNotFound, "", http.MethodGet, "/api/desk/run?runId="+run, "")
 	if f.retained(90 * 24 * time.Hour) {
-		f.answers(http.StatusOK, run, http.MethodGet, "/api/desk", "", ann...)
-		f.answers(http.StatusOK, "sales.csv has north in December", http.MethodGet, "/api/desk/run?runId="+run, "", ann...)
+		f.expectReply(http.StatusOK, run, http.MethodGet, "/api/desk", "", ann...)
+		f.expectReply(http.StatusOK, "sales.csv has north in December", http.MethodGet, "/api/desk/run?runId="+run, "", ann...)
 	}
 	// The rerun reads the uploaded file again.
 	f.coflux("runs", "rerun", run)
-	f.returns(run+":1:2", `"sales.csv has north in December"`)
+	f.expectResult(run+":1:2", `"sales.csv has north in December"`)
 }

@@ -40,11 +40,11 @@ func TestFormatsWithFreshData(t *testing.T) {
 // checkAll checks everything that the data of the format has.
 func (f *format) checkAll() {
 	f.t.Helper()
-	f.finished()
-	f.waiting()
+	f.checkFinishedRuns()
+	f.checkWaitingRuns()
 	f.options()
 	if f.number >= 2 {
-		f.later()
+		f.checkLaterFeatures()
 	}
 	if f.number >= 3 {
 		f.replay()
@@ -55,7 +55,8 @@ func (f *format) checkAll() {
 	}
 }
 
-// TestFormatsOfThreeNodes lets two new nodes join the node with the old data, and asks one of them.
+// TestFormatsOfThreeNodes joins two new nodes to the node with the old data, and queries one of
+// them.
 func TestFormatsOfThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -74,8 +75,8 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 			f.coflux("-w", "quiet", "workspaces", "resume")
 			f.until("-w quiet runs result "+f.runs["quiet"], "at the second try")
 			f.asked = f.nodes[1]
-			f.finished()
-			f.waiting()
+			f.checkFinishedRuns()
+			f.checkWaitingRuns()
 			if f.number >= 3 {
 				f.replay()
 				f.webhooks()
@@ -84,7 +85,7 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 	}
 }
 
-// format is a mesh that goes on with old data.
+// format is a mesh that was started on old data.
 type format struct {
 	*mesh
 	number int
@@ -124,7 +125,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if number >= 3 {
 		f.flags = append(f.flags, "--repo", "replay", "--repo", "sources", "--concurrency", "16")
 	}
-	f.checked()
+	f.checkUpgradeNeeds()
 	f.asked = f.add(f.flags...)
 	f.until("manifests inspect", "promise")
 	return f
@@ -144,13 +145,13 @@ func lockFormat(t *testing.T, number int) {
 	}
 }
 
-// checked asks what the upgrade will need. Nodes on several machines had no secret in the first
-// format.
-func (f *format) checked() {
+// checkUpgradeNeeds queries what the upgrade will require. In the first format, nodes on several
+// machines had no secret.
+func (f *format) checkUpgradeNeeds() {
 	f.t.Helper()
 	for _, tt := range []struct {
 		args   []string
-		first  string // what it says of the first format
+		first  string // expected output for the first format
 		status int
 		others string
 	}{
@@ -168,14 +169,14 @@ func (f *format) checked() {
 	}
 }
 
-// coflux returns what a command says, also if it fails.
+// coflux returns the output of a command, even if it fails.
 func (f *format) coflux(words ...string) string {
 	f.t.Helper()
 	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.asked.host()}, words...)...)
 	return o.stdout + o.stderr
 }
 
-// until repeats a command until it says something.
+// until repeats a command until its output matches want.
 func (f *format) until(command, want string) {
 	f.t.Helper()
 	await(f.t, waitTimeout, func() string {
@@ -186,26 +187,26 @@ func (f *format) until(command, want string) {
 	})
 }
 
-func (f *format) says(want string, words ...string) {
+func (f *format) expectOutput(want string, words ...string) {
 	f.t.Helper()
 	if said := f.coflux(words...); !regexp.MustCompile(`(?s)` + want).MatchString(said) {
 		f.t.Errorf("%s says %s, want %s", strings.Join(words, " "), said, want)
 	}
 }
 
-// noted is how often something has run, before the upgrade and after it.
-func (f *format) noted(what string) int {
+// timesRun returns how often something has run, before and after the upgrade.
+func (f *format) timesRun(what string) int {
 	text, _ := os.ReadFile(filepath.Join(f.notes, what))
 	return len(text)
 }
 
-// finished compares what had ended, in archive files and in the tables.
-func (f *format) finished() {
+// checkFinishedRuns checks the runs that had finished, in archive files and in the tables.
+func (f *format) checkFinishedRuns() {
 	f.t.Helper()
 	for _, where := range []string{"archived ", "live "} {
-		f.says(`"sum": 5,\s+"square": 16,\s+"text": "für alle",\s+"large": "`+strings.Repeat("x", 20_000)+`"`, "runs", "result", f.runs[where+"finished"])
-		f.says("It was 4 degrees.*printed by 4", "logs", f.runs[where+"finished"])
-		f.says("KeyError: 'planted'", "runs", "result", f.runs[where+"failed"])
+		f.expectOutput(`"sum": 5,\s+"square": 16,\s+"text": "für alle",\s+"large": "`+strings.Repeat("x", 20_000)+`"`, "runs", "result", f.runs[where+"finished"])
+		f.expectOutput("It was 4 degrees.*printed by 4", "logs", f.runs[where+"finished"])
+		f.expectOutput("KeyError: 'planted'", "runs", "result", f.runs[where+"failed"])
 		var file struct{ Asset string }
 		if err := json.Unmarshal([]byte(f.coflux("runs", "result", f.runs[where+"file"])), &file); err != nil {
 			f.t.Fatal(err)
@@ -218,8 +219,8 @@ func (f *format) finished() {
 	}
 }
 
-// waiting lets go on what waited.
-func (f *format) waiting() {
+// checkWaitingRuns lets the runs that were waiting continue.
+func (f *format) checkWaitingRuns() {
 	f.t.Helper()
 	f.until("runs result "+f.runs["delayed"], "it was due")
 	f.until("runs result "+f.runs["tagged"], "printed")
@@ -232,9 +233,9 @@ func (f *format) waiting() {
 		f.t.Fatal(err)
 	}
 	f.until("runs result "+f.runs["waits"], "done at last")
-	f.says(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list", "--workflow", "distant")
-	f.says(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list", "--workflow", "tagged")
-	if n := f.noted("add"); n != 3 {
+	f.expectOutput(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list", "--workflow", "distant")
+	f.expectOutput(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list", "--workflow", "tagged")
+	if n := f.timesRun("add"); n != 3 {
 		f.t.Errorf("the steps before a question have run %d times together, want 3", n)
 	}
 }
@@ -242,26 +243,26 @@ func (f *format) waiting() {
 // options starts workflows whose code has not changed.
 func (f *format) options() {
 	f.t.Helper()
-	f.says("at the second try", "submit", "--result", "promise/second")
-	f.says("timeout|timed out", "submit", "--result", "promise/hurried")
+	f.expectOutput("at the second try", "submit", "--result", "promise/second")
+	f.expectOutput("timeout|timed out", "submit", "--result", "promise/hurried")
 	f.coflux("submit", "--no-wait", "promise/distant")
-	f.says(`(promise/distant .* queued.*){2}`, "runs", "list", "--workflow", "distant")
-	f.says(`"square": 16`, "submit", "--result", "promise/finished", "4")
-	if n := f.noted("remembered"); n != 1 {
+	f.expectOutput(`(promise/distant .* queued.*){2}`, "runs", "list", "--workflow", "distant")
+	f.expectOutput(`"square": 16`, "submit", "--result", "promise/finished", "4")
+	if n := f.timesRun("remembered"); n != 1 {
 		f.t.Errorf("a cached task has run %d times", n)
 	}
 }
 
-// later looks at what the first format did not have.
-func (f *format) later() {
+// checkLaterFeatures checks the features that the first format did not have.
+func (f *format) checkLaterFeatures() {
 	f.t.Helper()
 	for _, where := range []string{"archived ", "live "} {
-		f.says(`^3\s+5\s+8\s*$`, "runs", "result", f.runs[where+"numbers"])
+		f.expectOutput(`^3\s+5\s+8\s*$`, "runs", "result", f.runs[where+"numbers"])
 	}
 	f.until("runs result "+f.runs["pages"], "7")
-	f.says("13", "submit", "--result", "later/secret")
-	f.says("the deployed one", "submit", "--result", "shipped/version")
-	f.says(`later/every_minute .*paused +promise/second .* paused`, "schedules", "list")
-	f.says(`warehouse +5 `, "concurrency", "list")
-	f.says(`nobody +everywhere`, "alerts", "list")
+	f.expectOutput("13", "submit", "--result", "later/secret")
+	f.expectOutput("the deployed one", "submit", "--result", "shipped/version")
+	f.expectOutput(`later/every_minute .*paused +promise/second .* paused`, "schedules", "list")
+	f.expectOutput(`warehouse +5 `, "concurrency", "list")
+	f.expectOutput(`nobody +everywhere`, "alerts", "list")
 }

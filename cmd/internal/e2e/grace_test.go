@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// polite is a module whose body cleans up when it is asked to end.
-const polite = `
+// politeModule is a module whose task body cleans up when it is asked to terminate.
+const politeModule = `
 import os, signal, time
 from coflux import workflow
 import flows
@@ -23,12 +23,12 @@ def clean(token):
         time.sleep(1000)
 `
 
-// TestKillGrace cancels a body that cleans up when it is asked to end, and has the node die, which
-// asks nobody.
+// TestKillGrace cancels a task body that cleans up when it is asked to terminate. It then kills the
+// node, in which case there is no grace period.
 func TestKillGrace(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
-	m.write("polite.py", polite)
+	m.write("polite.py", politeModule)
 	n := m.add("--repo", "polite", "--kill-grace", "10m")
 	m.ready()
 	asked := func(token string) bool {
@@ -39,9 +39,9 @@ func TestKillGrace(t *testing.T) {
 		}
 		return false
 	}
-	run := submitted(n, "polite/clean", `"cancelled"`)
-	body := m.begun("cancelled")
-	n.said(``, "runs", "cancel", run)
+	run := submitNoWait(n, "polite/clean", `"cancelled"`)
+	body := m.awaitStart("cancelled")
+	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
 		if !asked("cancelled") || alive(body.PID) {
 			return "the cancelled body did not clean up and end"
@@ -49,9 +49,9 @@ func TestKillGrace(t *testing.T) {
 		return ""
 	})
 
-	submitted(n, "polite/clean", `"fenced"`)
-	body = m.begun("fenced")
-	n.killed() // its guard ends what it ran
+	submitNoWait(n, "polite/clean", `"fenced"`)
+	body = m.awaitStart("fenced")
+	n.hardKill() // its guard kills its executions
 	began := time.Now()
 	await(t, waitTimeout, func() string {
 		if alive(body.PID) {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 )
 
-// compact is a JSON text without spaces.
+// compact returns JSON without insignificant whitespace.
 func compact(text string) string {
 	var b bytes.Buffer
 	if json.Compact(&b, []byte(text)) != nil {

@@ -24,7 +24,7 @@ type history struct {
 
 func newHistory() *history { return &history{} }
 
-// boottime is the clock that all processes of the machine share.
+// boottime reads the clock that all processes of the machine share.
 func boottime() int64 {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
@@ -33,8 +33,8 @@ func boottime() int64 {
 	return ts.Nano()
 }
 
-// invoke notes the begin of an operation; what it returns notes its end, with what e was filled
-// with meanwhile.
+// invoke records the start of an operation. The returned function records its end, with the fields
+// filled in since.
 func (h *history) invoke(e checker.Event) (end func(seen checker.Event, err error)) {
 	h.mu.Lock()
 	h.last++
@@ -64,19 +64,19 @@ func (h *history) add(e checker.Event) {
 	h.events = append(h.events, e)
 }
 
-// nemesis notes a fault.
+// nemesis records a fault.
 func (h *history) nemesis(what string, n *node) {
 	h.add(checker.Event{Type: checker.TypeNemesis, Event: what, Node: n.name})
 }
 
-// all is the history until now.
+// all returns the history so far.
 func (h *history) all() []checker.Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return append([]checker.Event(nil), h.events...)
 }
 
-// arguments makes the JSON texts of a call.
+// arguments returns the JSON encodings of a call's arguments.
 func arguments(values ...any) (texts []string) {
 	for _, v := range values {
 		b, err := json.Marshal(v)
@@ -97,14 +97,14 @@ func (m *mesh) try(ctx context.Context, n *node, target, token string, more ...a
 	return got.RunID, err
 }
 
-// trigger submits a run like a client that knows several nodes: what one does not answer it asks of
-// the next, with the same request id.
-func (m *mesh) trigger(ctx context.Context, nodes []*node, target, token string, more ...any) (run string, err error) {
-	return m.triggerWith(ctx, nodes, "", target, token, more...)
+// submitWithFailover submits a run like a client with several nodes: if one does not respond, it
+// tries the next with the same request ID.
+func (m *mesh) submitWithFailover(ctx context.Context, nodes []*node, target, token string, more ...any) (run string, err error) {
+	return m.submitWithKey(ctx, nodes, "", target, token, more...)
 }
 
-// triggerWith is trigger with an idempotency key.
-func (m *mesh) triggerWith(ctx context.Context, nodes []*node, key, target, token string, more ...any) (run string, err error) {
+// submitWithKey is like submitWithFailover, with an idempotency key.
+func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, token string, more ...any) (run string, err error) {
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: nodes[0].name, Token: token, Key: key})
 	q := client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target, RequestID: ulid.Make().String(), IdempotencyKey: key,
 		Arguments: arguments(append([]any{token}, more...)...)}
@@ -127,7 +127,7 @@ func (m *mesh) triggerWith(ctx context.Context, nodes []*node, key, target, toke
 	}
 }
 
-// submit submits a run that must be taken.
+// submit submits a run that must be accepted.
 func (m *mesh) submit(n *node, target, token string, more ...any) string {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
@@ -139,7 +139,7 @@ func (m *mesh) submit(n *node, target, token string, more ...any) string {
 	return run
 }
 
-// result waits for the outcome of a run, whatever becomes of leaders meanwhile, and records it.
+// result waits for the outcome of a run, across leader changes, and records it.
 func (m *mesh) result(n *node, run string, timeout time.Duration) (*client.Result, error) {
 	end := m.hist.invoke(checker.Event{Op: "result", Client: run, Node: n.name, Run: run})
 	r, err := awaitResult(m.t.Context(), n, m.workspace, run, timeout)
@@ -169,7 +169,7 @@ func awaitResult(ctx context.Context, n *node, workspace, run string, timeout ti
 	return nil, fmt.Errorf("no outcome of %s within %s through %s; the last error: %w", run, timeout, n.name, errors.Join(last, ctx.Err()))
 }
 
-// outcome is a result in the words of the checker.
+// outcome converts a result to a checker event.
 func outcome(r *client.Result) checker.Event {
 	switch {
 	case r == nil:
@@ -182,8 +182,8 @@ func outcome(r *client.Result) checker.Event {
 	return checker.Event{Status: r.Type}
 }
 
-// final is what whoever waits for a result sees: what links lead to, unfinished if that has no
-// outcome yet.
+// final returns the outcome that a waiting client sees: the result that links lead to, or
+// unfinished if that has no outcome yet.
 func final(r *client.Result) checker.Event {
 	for r != nil && !r.Open() && r.Execution != nil {
 		r = r.Result
@@ -194,7 +194,7 @@ func final(r *client.Result) checker.Event {
 	return outcome(r)
 }
 
-// value waits for a run that must succeed and returns its value's JSON text.
+// value waits for a run that must succeed and returns its value as JSON.
 func (m *mesh) value(n *node, run string) string {
 	m.t.Helper()
 	r, err := m.result(n, run, waitTimeout)
@@ -207,7 +207,7 @@ func (m *mesh) value(n *node, run string) string {
 	return string(r.Value.Data)
 }
 
-// document reads a run from a node as it is now.
+// document reads the current state of a run from a node.
 func (m *mesh) document(n *node, run string) *client.Run {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// huge makes values that are larger than a node's memory should be.
+// huge is a module that creates values larger than a node's expected memory usage.
 const huge = `
 import hashlib
 
@@ -39,10 +39,10 @@ def look(execution):
     return digest(execution)
 `
 
-// TestHugeValue passes a value between tasks of two nodes, which take little memory for it, and has
-// it read when the node that made it was killed. COFLUX_HUGE_MIB is its size.
+// TestHugeValue passes a value between tasks on two nodes, which must use little memory for it, and
+// reads it after the node that created it is killed. COFLUX_HUGE_MIB sets its size.
 func TestHugeValue(t *testing.T) {
-	slow(t) // and alone: beside other meshes, Python gets too little time for so much memory
+	slow(t) // not parallel: beside other meshes, Python gets too little time for this much memory
 	mib, err := strconv.Atoi(cmp.Or(os.Getenv("COFLUX_HUGE_MIB"), "200"))
 	if err != nil {
 		t.Fatal(err)
@@ -66,12 +66,12 @@ func TestHugeValue(t *testing.T) {
 	}
 	n := m.nodes[2]
 	began := time.Now()
-	run := n.said("^R", "submit", "huge/give", fmt.Sprint(mib))
-	n.said(fmt.Sprintf(`"format": "bytes",\s+"bytes": %d\s*\}`, mib<<20), "runs", "result", run)
+	run := n.expectCLI("^R", "submit", "huge/give", fmt.Sprint(mib))
+	n.expectCLI(fmt.Sprintf(`"format": "bytes",\s+"bytes": %d\s*\}`, mib<<20), "runs", "result", run)
 	t.Logf("%d MiB were made and stored on three nodes in %s", mib, time.Since(began).Round(time.Millisecond))
-	m.nodes[0].killed()
+	m.nodes[0].hardKill()
 	began = time.Now()
-	look := n.said("^R", "submit", "huge/look", fmt.Sprintf("%q", run+":1:1"))
+	look := n.expectCLI("^R", "submit", "huge/look", fmt.Sprintf("%q", run+":1:1"))
 	if o := n.cli("runs", "result", look); !strings.Contains(o.stdout, want) {
 		t.Errorf("%s, want %s", o, want)
 	}

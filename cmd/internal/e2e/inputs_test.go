@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// questions asks people.
+// questions is a module that prompts users.
 const questions = `
 import datetime
 import coflux as cf
@@ -130,9 +130,9 @@ def wrong():
     return errors
 `
 
-// pending waits until a question is listed at the node, and gives its id. Others may be asked
-// meanwhile.
-func (n *node) pending(run string) (id string) {
+// awaitPrompt waits until the node lists a prompt of the run, and returns its ID. Other prompts may
+// be opened in the meantime.
+func (n *node) awaitPrompt(run string) (id string) {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		for key := range document[map[string]client.InputSummary](n, "inputs", "list", "--run", run) {
@@ -144,16 +144,16 @@ func (n *node) pending(run string) (id string) {
 	return id
 }
 
-// refused runs a command that must fail with a document that has a code.
-func (n *node) refused(code string, args ...string) {
+// expectRefusal runs a command that must fail with a JSON error that has the given code.
+func (n *node) expectRefusal(code string, args ...string) {
 	n.m.t.Helper()
 	if o := n.cli(append(args, "-o", "json")...); o.status != 2 || o.stdout != "" || !strings.HasPrefix(o.stderr, `{"error":"`+code+`"`) || strings.Contains(o.stderr, "goroutine") {
 		n.m.t.Errorf("coflux %s: want the refusal %s\n%s", strings.Join(args, " "), code, o)
 	}
 }
 
-// TestInputs asks people: a question outlives the leader, is answered through any node, once, and
-// only with what fits.
+// TestInputs checks that a prompt survives the leader's death, can be answered once through any
+// node, and accepts only valid answers.
 func TestInputs(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -171,35 +171,35 @@ func TestInputs(t *testing.T) {
 		}
 		token := fmt.Sprint("t", i)
 		run = document[struct{ RunID string }](m.others(leader)[i%2], "submit", "questions/asks", `"`+token+`"`, "--no-wait").RunID
-		asks, hears := m.begun(token), m.begun(token+".1")
-		if m.where(asks) != leader && m.where(hears) != leader {
+		asks, hears := m.awaitStart(token), m.awaitStart(token+".1")
+		if m.nodeOfEffect(asks) != leader && m.nodeOfEffect(hears) != leader {
 			break
 		}
-		leader.said(`^Execution cancelled\.\n$`, "runs", "cancel", run+":1:1")
+		leader.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run+":1:1")
 	}
-	input := leader.pending(run)
-	leader.killed()
+	input := leader.awaitPrompt(run)
+	leader.hardKill()
 	there, here := m.others(leader)[0], m.others(leader)[1]
-	if again := here.pending(run); again != input {
+	if again := here.awaitPrompt(run); again != input {
 		t.Errorf("after the death of the leader %s is listed, want %s", again, input)
 	}
-	here.said(`(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16}\n.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`, "inputs", "inspect", input)
-	here.refused("validation_failed", "inputs", "respond", input, `"tomorrow"`)
-	here.refused("validation_failed", "inputs", "respond", input, `5`)
-	here.refused("not_found", "inputs", "respond", input+"0", `5`)
-	there.said(`^Input 'R\w+/i1' responded\.\n$`, "inputs", "respond", input, `"2026-11-30"`)
-	here.refused("already_responded", "inputs", "respond", input, `"2026-12-01"`)
-	there.refused("already_responded", "inputs", "dismiss", input)
+	here.expectCLI(`(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16}\n.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`, "inputs", "inspect", input)
+	here.expectRefusal("validation_failed", "inputs", "respond", input, `"tomorrow"`)
+	here.expectRefusal("validation_failed", "inputs", "respond", input, `5`)
+	here.expectRefusal("not_found", "inputs", "respond", input+"0", `5`)
+	there.expectCLI(`^Input 'R\w+/i1' responded\.\n$`, "inputs", "respond", input, `"2026-11-30"`)
+	here.expectRefusal("already_responded", "inputs", "respond", input, `"2026-12-01"`)
+	there.expectRefusal("already_responded", "inputs", "dismiss", input)
 	for _, n := range m.running() {
 		if got := compact(m.value(n, run)); got != `["2026-11-30","2026-11-30",true]` {
 			t.Errorf("%s: the run gave %s", n.name, got)
 		}
-		n.said(`(?s)Status: value\n.*Value: "2026-11-30"\n$`, "inputs", "inspect", input)
-		n.said(`^No pending inputs\.\n$`, "inputs", "list", "--run", run)
+		n.expectCLI(`(?s)Status: value\n.*Value: "2026-11-30"\n$`, "inputs", "inspect", input)
+		n.expectCLI(`^No pending inputs\.\n$`, "inputs", "list", "--run", run)
 	}
 }
 
-// TestInputsEnd has questions end in all ways, on one node.
+// TestInputsEnd ends prompts in every possible way, on one node.
 func TestInputsEnd(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -217,15 +217,15 @@ func TestInputsEnd(t *testing.T) {
 		}
 	}
 	ordered := begin("order", `"Joe"`)
-	question := n.pending(ordered)
-	n.refused("validation_failed", "inputs", "respond", question, `{"a":"x"}`)
-	n.refused("wrong_call", "inputs", "respond", question, `{"a"`)
-	n.said(`^\{\n  "responded": true\n\}\n$`, "inputs", "respond", question, `{"a": 2, "more": {"type": "dict"}}`, "-o", "json")
+	question := n.awaitPrompt(ordered)
+	n.expectRefusal("validation_failed", "inputs", "respond", question, `{"a":"x"}`)
+	n.expectRefusal("wrong_call", "inputs", "respond", question, `{"a"`)
+	n.expectCLI(`^\{\n  "responded": true\n\}\n$`, "inputs", "respond", question, `{"a": 2, "more": {"type": "dict"}}`, "-o", "json")
 	gives(ordered, `{"type":"dict","items":["a",2,"more",{"type":"dict","items":["type","dict"]}]}`)
 
 	for target, want := range map[string]string{"declined": `"input was dismissed"`, "dismissed": ""} {
 		run := begin(target)
-		n.said(`dismissed\.\n$`, "inputs", "dismiss", n.pending(run))
+		n.expectCLI(`dismissed\.\n$`, "inputs", "dismiss", n.awaitPrompt(run))
 		if want != "" {
 			gives(run, want)
 			continue
@@ -237,24 +237,24 @@ func TestInputsEnd(t *testing.T) {
 			return ""
 		})
 	}
-	n.asksWhoWaits()
+	n.checkNestedPrompt()
 	no := begin("declined")
-	n.said(`responded\.\n$`, "inputs", "respond", n.pending(no), "false")
+	n.expectCLI(`responded\.\n$`, "inputs", "respond", n.awaitPrompt(no), "false")
 	gives(no, "false")
 	for i, end := range [][]string{{"respond", "", `{"a":0}`}, {"dismiss", ""}} { // suspended meanwhile
 		token := fmt.Sprint("p", i)
 		run := begin("patient", `"`+token+`"`)
-		end[1] = n.pending(run)
+		end[1] = n.awaitPrompt(run)
 		await(t, waitTimeout, func() string {
 			if m.document(n, run).Steps[run+":1"].Executions["1"].Result == nil {
 				return "it is not suspended"
 			}
 			return ""
 		})
-		if again := n.pending(run); again != end[1] {
+		if again := n.awaitPrompt(run); again != end[1] {
 			t.Errorf("while it is suspended %s is listed, want %s", again, end[1])
 		}
-		n.said(`ed\.\n$`, append([]string{"inputs"}, end...)...)
+		n.expectCLI(`ed\.\n$`, append([]string{"inputs"}, end...)...)
 		gives(run, []string{`{"type":"dict","items":["a",0]}`, `"dismissed"`}[i])
 		if started, _ := m.counts(); started[token] != 2 {
 			t.Errorf("it began %d times, want 2", started[token])
@@ -267,9 +267,9 @@ func TestInputsEnd(t *testing.T) {
 		`["input_error","server error","input_mismatch"],["select_error","input_not_found"],["select_error","input_not_found"]]`)
 }
 
-// asksWhoWaits submits a workflow whose question is asked by another one that it calls: the command
-// that waits says what is asked, and how to answer. What it says works.
-func (n *node) asksWhoWaits() {
+// checkNestedPrompt submits a workflow that calls another one, which opens a prompt. The waiting
+// command must print the prompt and working instructions for answering it.
+func (n *node) checkNestedPrompt() {
 	t := n.m.t
 	t.Helper()
 	log := filepath.Join(n.m.dir, "asked")
@@ -283,10 +283,10 @@ func (n *node) asksWhoWaits() {
 		}
 		return ""
 	})
-	n.said(`responded\.\n$`, strings.Fields(said[2])...)
+	n.expectCLI(`responded\.\n$`, strings.Fields(said[2])...)
 	if status := waits.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the command that waited ended with status %d", status)
 	}
-	n.said(`^true\n$`, "runs", "result", said[1])
-	n.said(`STDOUT `+said[1]+` questions/calls 1:1 │ calling\n.* STDOUT R\w+ questions/told 1:1 │ asking\n$`, "logs", "--recursive", said[1])
+	n.expectCLI(`^true\n$`, "runs", "result", said[1])
+	n.expectCLI(`STDOUT `+said[1]+` questions/calls 1:1 │ calling\n.* STDOUT R\w+ questions/told 1:1 │ asking\n$`, "logs", "--recursive", said[1])
 }

@@ -17,7 +17,7 @@ const provider = "oidc-provider@8.8.1"
 //go:embed testdata/provider/server.mjs
 var providerServer []byte
 
-// startProvider gives the port of an OpenID provider that sends people back to a page.
+// startProvider starts an OpenID provider that redirects users back to page, and returns its port.
 func startProvider(m *mesh, page string) (port string) {
 	m.t.Helper()
 	nodeJS, err := exec.LookPath("node")
@@ -52,7 +52,7 @@ func startProvider(m *mesh, page string) (port string) {
 	return port
 }
 
-// login has a user log in at the provider.
+// login logs a user in at the provider.
 func (b *tab) login(user, port string) {
 	b.t.Helper()
 	b.shows("Log in with localhost:" + port)
@@ -61,15 +61,15 @@ func (b *tab) login(user, port string) {
 	b.eval(`username.value = "` + user + `"; password.value = "verysecure"; document.querySelector("button").click()`)
 }
 
-// TestLoginWithAProvider has a person log in on the page with a provider, in a browser. Once the
-// mesh does not accept the provider any more, the page asks again.
+// TestLoginWithAProvider logs in to the web UI through a provider, in a browser. Once the mesh no
+// longer accepts the provider, the web UI asks for a login again.
 func TestLoginWithAProvider(t *testing.T) {
 	slow(t)
 	chromium(t)
-	at := newWires(t, 0).subnet + "254"
+	at := newVirtualNetwork(t, 0).subnet + "254"
 	m := newMesh(t)
 	n := m.addAt(at, "", "--repo", "flows", "--bind", at, "--new-mesh")
-	m.secured(n.says(`admin token: (\S+)`))
+	m.useHTTPS(n.awaitLog(`admin token: (\S+)`))
 	m.ready()
 	port := startProvider(m, "https://"+n.host()+"/")
 	secret := filepath.Join(m.dir, "client-secret")
@@ -77,9 +77,9 @@ func TestLoginWithAProvider(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := "http://localhost:" + port + "/"
-	n.said("have access now", "issuers", "add", url, "--client-id", "web", "--client-secret-file", secret,
+	n.expectCLI("have access now", "issuers", "add", url, "--client-id", "web", "--client-secret-file", secret,
 		"--grant", "submit if email=test-user2@example.com", "--grant", "admin if email=other@example.com")
-	n.said(`submit if email=test-user2@example.com`, "issuers", "list")
+	n.expectCLI(`submit if email=test-user2@example.com`, "issuers", "list")
 
 	page := openTab(t, "https://"+n.host()+"/", "--ignore-certificate-errors")
 	page.login("test-user", port)
@@ -93,8 +93,8 @@ func TestLoginWithAProvider(t *testing.T) {
 	if cookies := page.eval("document.cookie"); cookies != "" {
 		t.Errorf("the page can read %s", cookies)
 	}
-	n.said("test-user2@example.com", "tokens", "list")
-	n.said("no access any more", "issuers", "remove", url)
+	n.expectCLI("test-user2@example.com", "tokens", "list")
+	n.expectCLI("no access any more", "issuers", "remove", url)
 	page.eval(`location.reload()`)
 	page.shows("Log in", "Token")
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// unstableKeys has workflows whose arguments are other bytes in each process.
+// unstableKeys has workflows whose arguments serialize to different bytes in each process.
 const unstableKeys = `
 import dataclasses, os, tempfile
 from pathlib import Path
@@ -105,8 +105,8 @@ func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
 	gives(begin("arguments", strconv.Quote(m.dir+"/arguments")), `"set order path path path path turn file turn file turn file turn file"`)
 
 	run := begin("answers", strconv.Quote(m.dir+"/answers"))
-	n.said("responded", "inputs", "respond", n.pending(run), "true")
-	n.said("dismissed", "inputs", "dismiss", n.pending(run))
-	n.said("responded", "inputs", "respond", n.pending(run), "false")
+	n.expectCLI("responded", "inputs", "respond", n.awaitPrompt(run), "true")
+	n.expectCLI("dismissed", "inputs", "dismiss", n.awaitPrompt(run))
+	n.expectCLI("responded", "inputs", "respond", n.awaitPrompt(run), "false")
 	gives(run, `["[True, 'dismissed', False, 'late']"]`)
 }

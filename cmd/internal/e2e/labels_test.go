@@ -20,8 +20,8 @@ def invoice(number):
     return number
 `
 
-// TestLabels: runs are labelled by people, schedules and tasks, and found by it on the command line
-// and the page.
+// TestLabels checks that users, schedules and tasks can label runs, and that the CLI and the web UI
+// find runs by label.
 func TestLabels(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -29,11 +29,11 @@ func TestLabels(t *testing.T) {
 	m.write("labelled.py", labelled)
 	n := m.add("--repo", "labelled")
 	m.ready()
-	run := n.said("^R", "submit", "labelled/invoice", "711", "--label", "region=Süd West", "--label", "draft=yes")
-	other := n.said("^R", "submit", "labelled/invoice", "712")
-	n.said("", "schedules", "create", "nightly", "labelled/invoice", "713", "--cron", "0 3 * * *", "--label", "team=sales")
-	n.said("", "schedules", "run", "nightly")
-	list := func(words ...string) string { return n.said("", append([]string{"runs", "list"}, words...)...) }
+	run := n.expectCLI("^R", "submit", "labelled/invoice", "711", "--label", "region=Süd West", "--label", "draft=yes")
+	other := n.expectCLI("^R", "submit", "labelled/invoice", "712")
+	n.expectCLI("", "schedules", "create", "nightly", "labelled/invoice", "713", "--cron", "0 3 * * *", "--label", "team=sales")
+	n.expectCLI("", "schedules", "run", "nightly")
+	list := func(words ...string) string { return n.expectCLI("", append([]string{"runs", "list"}, words...)...) }
 	if out := list("label:customer=4711"); !strings.Contains(out, run) || strings.Contains(out, other) {
 		t.Errorf("label:customer=4711 finds %s", out)
 	}
@@ -53,21 +53,21 @@ func TestLabels(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/")
 	page.call("Runtime.enable", nil)
 	page.shows("invoice")
-	page.is("3", `document.querySelectorAll(".row").length`)
+	page.awaitEval("3", `document.querySelectorAll(".row").length`)
 	choose := func(chip, value string) {
 		page.eval(`(() => { const chip = document.querySelector("select[aria-label=` + chip + `]"); chip.value = "` + value + `"; chip.dispatchEvent(new Event("change", { bubbles: true })); })()`)
 	}
 	choose("Label", "region=Süd West")
-	page.is(`label:"region=Süd West"`, `document.getElementById("filter").value`)
-	page.is("1", `document.querySelectorAll(".row").length`)
+	page.awaitEval(`label:"region=Süd West"`, `document.getElementById("filter").value`)
+	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	page.eval(`[...document.querySelectorAll(".filter button")].find((b) => b.textContent === "Save this view").click()`)
 	choose("Label", "")
-	page.is("3", `document.querySelectorAll(".row").length`)
+	page.awaitEval("3", `document.querySelectorAll(".row").length`)
 	page.eval(`document.querySelector(".saved").click()`)
-	page.is("1", `document.querySelectorAll(".row").length`)
+	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	page.eval(`document.querySelector(".row a").click()`)
 	page.shows("region=Süd West")
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }

@@ -14,17 +14,17 @@ import (
 	"time"
 )
 
-// holdings is what a node holds of the machine.
-type holdings struct {
+// resourceCounts counts the operating system resources that a node holds.
+type resourceCounts struct {
 	processes, descriptors, files, threads int
 }
 
-// workDir is a working directory of bodies, itself: as many are kept to be used again as there were
-// at once.
+// workDir matches an execution's working directory, but not its contents. As many are kept for
+// reuse as were in use at once.
 var workDir = regexp.MustCompile(`/scratch/x[0-9]+$`)
 
-func (n *node) holdings() (h holdings) {
-	h.processes = len(bodies(n.id))
+func (n *node) countResources() (h resourceCounts) {
+	h.processes = len(executorPIDs(n.id))
 	fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.pid()))
 	h.descriptors = len(fds)
 	tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.pid()))
@@ -66,7 +66,7 @@ func (m *mesh) load(n *node, prefix string, count int) {
 	m.settle(waitTimeout)
 }
 
-// goroutines ends a node with SIGQUIT and counts what its last words list.
+// goroutines stops the node with SIGQUIT and counts the goroutines in its stack dump.
 func (n *node) goroutines() (count int) {
 	n.m.t.Helper()
 	n.signal(n.m.t, syscall.SIGQUIT)
@@ -78,16 +78,16 @@ func (n *node) goroutines() (count int) {
 	return strings.Count("\n"+string(text), "\ngoroutine ")
 }
 
-// TestNothingLeaks does 300 runs on one node: what it holds then is what it held before. A second
-// node that did only few shows how many goroutines are usual.
+// TestNothingLeaks executes 300 runs on one node, which must hold the same resources afterwards as
+// before. A second node with only a few runs provides the baseline goroutine count.
 func TestNothingLeaks(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	var usual, after int
+	var baselineCount, after int
 	for _, runs := range []int{0, 300} {
 		m := newMesh(t)
 		n := m.add("--repo", "flows")
-		n.killed() // started again with a directory for temporary files of its own
+		n.hardKill() // restart it with its own temporary directory
 		n.env = []string{"TMPDIR=" + filepath.Join(m.dir, "tmp-"+n.name)}
 		if err := os.Mkdir(filepath.Join(m.dir, "tmp-"+n.name), 0o700); err != nil {
 			t.Fatal(err)
@@ -96,10 +96,10 @@ func TestNothingLeaks(t *testing.T) {
 		m.ready()
 		m.load(n, "warm", 40)
 		m.transport.CloseIdleConnections()
-		var before holdings
-		await(t, waitTimeout, func() string { // until the warm processes have come
+		var before resourceCounts
+		await(t, waitTimeout, func() string { // until the warm processes have started
 			was := before
-			before = n.holdings()
+			before = n.countResources()
 			if was != before {
 				return "what the node holds changes"
 			}
@@ -107,14 +107,14 @@ func TestNothingLeaks(t *testing.T) {
 		})
 		if runs == 0 {
 			m.transport.CloseIdleConnections()
-			usual = n.goroutines()
+			baselineCount = n.goroutines()
 			continue
 		}
 		m.load(n, "run", runs)
 		m.transport.CloseIdleConnections()
-		var now holdings
+		var now resourceCounts
 		left := poll(30*time.Second, func() string {
-			if now = n.holdings(); now.processes > before.processes || now.descriptors > before.descriptors || now.files > before.files {
+			if now = n.countResources(); now.processes > before.processes || now.descriptors > before.descriptors || now.files > before.files {
 				return "more is held than before"
 			}
 			return ""
@@ -122,20 +122,20 @@ func TestNothingLeaks(t *testing.T) {
 		t.Logf("before %d runs %+v, after them %+v", runs, before, now)
 		if left != "" {
 			scratch, _ := filepath.Glob(filepath.Join(n.dir, "scratch", "*"))
-			t.Errorf("before %d runs the node held %+v, after them %+v; %v %v", runs, before, now, scratch, bodies(n.id))
+			t.Errorf("before %d runs the node held %+v, after them %+v; %v %v", runs, before, now, scratch, executorPIDs(n.id))
 		}
 		m.verify(true)
 		m.transport.CloseIdleConnections()
 		after = n.goroutines()
 	}
-	t.Logf("goroutines: %d after few runs, %d after 300 more", usual, after)
-	if after > usual+10 {
-		t.Errorf("%d goroutines after few runs, %d after 300 more", usual, after)
+	t.Logf("goroutines: %d after few runs, %d after 300 more", baselineCount, after)
+	if after > baselineCount+10 {
+		t.Errorf("%d goroutines after few runs, %d after 300 more", baselineCount, after)
 	}
 }
 
-// TestNothingSurvivesItsNode ends a node while a body and its child process run: nothing of it is
-// alive soon after.
+// TestNothingSurvivesItsNode stops a node while a task body and its child process are running. None
+// of its processes may be alive shortly afterwards.
 func TestNothingSurvivesItsNode(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -145,7 +145,7 @@ func TestNothingSurvivesItsNode(t *testing.T) {
 	for _, end := range []struct {
 		name string
 		how  func(*node)
-	}{{"SIGTERM", (*node).stopped}, {"kill", (*node).killed}} {
+	}{{"SIGTERM", (*node).gracefulStop}, {"kill", (*node).hardKill}} {
 		m.submit(n, "spawner", end.name, "never")
 		child := 0
 		await(t, waitTimeout, func() string {
@@ -160,7 +160,7 @@ func TestNothingSurvivesItsNode(t *testing.T) {
 		end.how(n)
 		began := time.Now()
 		await(t, 2*time.Second, func() string {
-			if pids := bodies(n.id); len(pids) > 0 || alive(child) {
+			if pids := executorPIDs(n.id); len(pids) > 0 || alive(child) {
 				return fmt.Sprintf("after %s of %s processes %v are alive, its child process: %v", end.name, n.name, pids, alive(child))
 			}
 			return ""

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// TestLongJobOutlivesASilence stops the process of a node for twenty seconds while it runs a job
-// that is never tried again: the job goes on, is shown as out of contact, and its result counts.
+// TestLongJobOutlivesASilence suspends a node's process for twenty seconds while it runs a job that
+// is never retried. The job continues, is shown as out of contact, and its result is accepted.
 func TestLongJobOutlivesASilence(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	run, body, on := m.runOnFollower("l")
-	time.Sleep(15 * time.Second) // it has its longer lease after five
+	time.Sleep(15 * time.Second) // it gets the longer lease after five seconds
 	before := m.sessions(m.leader())
 	on.signal(t, syscall.SIGSTOP)
 	stopped := time.Now()
 	other := m.leader()
-	await(t, abandonAfter+late, func() string {
+	await(t, abandonAfter+abandonSlack, func() string {
 		if o := other.cli("nodes"); !strings.Contains(o.stdout, on.name) || !strings.Contains(o.stdout, "out of contact since") {
 			return "nobody sees that the node is out of contact: " + o.stdout
 		}
@@ -32,8 +32,8 @@ func TestLongJobOutlivesASilence(t *testing.T) {
 	if !alive(body.PID) {
 		t.Error("the job was killed")
 	}
-	m.open(body.Token)
-	time.Sleep(time.Second) // it ends while nobody hears it
+	m.openGate(body.Token)
+	time.Sleep(time.Second) // the job finishes while the node is suspended
 	on.signal(t, syscall.SIGCONT)
 	m.value(other, run)
 	for id := range m.sessions(other) {

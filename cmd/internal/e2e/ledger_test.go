@@ -187,12 +187,12 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	victim := slices.MaxFunc(m.nodes, func(a, b *node) int { return parked[a.id] - parked[b.id] })
 	t.Logf("%s: %d runs, of which %d are parked on %s", kind, len(trials), parked[victim.id], victim.name)
 	if kind == "drain" {
-		victim.stopped()
+		victim.gracefulStop()
 	} else {
-		victim.killed()
+		victim.hardKill()
 	}
 	await(t, waitTimeout, func() string { // they end a moment after their node, and must not continue
-		if pids := bodies(victim.id); len(pids) > 0 {
+		if pids := executorPIDs(victim.id); len(pids) > 0 {
 			return fmt.Sprintf("the processes %v have outlived their node", pids)
 		}
 		return ""

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// TestLogsOutliveTheirHolders has a body talk while the disk of one holder of its lines is full to
-// the last byte, and while another is killed and comes back, in the middle of copies: every line is
-// shown by every node, once, in order.
+// TestLogsOutliveTheirHolders runs a task body that logs while the disk of one log holder is
+// completely full, and while another holder is killed and restarted during replication. Every node
+// must show every line once, in order.
 func TestLogsOutliveTheirHolders(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -23,31 +23,31 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	}
 	m.ready()
 	run := m.submit(m.leader(), "chatter", "c", "c")
-	on := m.where(m.begun("c"))
+	on := m.nodeOfEffect(m.awaitStart("c"))
 	others := m.others(on)
 	said := func(more int) {
 		t.Helper()
-		want := m.saidBefore("c", time.Now()) + more
+		want := m.linesPrintedBefore("c", time.Now()) + more
 		await(t, waitTimeout, func() string {
-			if m.saidBefore("c", time.Now()) < want {
+			if m.linesPrintedBefore("c", time.Now()) < want {
 				return "the body does not talk"
 			}
 			return ""
 		})
 	}
 	said(300)
-	others[0].fill(0)
+	others[0].fillDisk(0)
 	said(300)
-	others[0].freeing()
-	others[1].killed()
+	others[0].freeDisk()
+	others[1].hardKill()
 	said(300)
 	others[1].start()
 	m.ready()
 	said(300)
-	on.fill(0) // where the body runs: the lines are kept by the others
+	on.fillDisk(0) // the executing node: the others store the lines
 	said(300)
-	on.freeing()
-	m.open("c")
+	on.freeDisk()
+	m.openGate("c")
 	all := compact(m.value(others[0], run))
 	text, err := os.ReadFile(filepath.Join(m.code, "said-c"))
 	if err != nil || fmt.Sprint(strings.Count(string(text), "\n")) != all {

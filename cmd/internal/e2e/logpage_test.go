@@ -37,13 +37,14 @@ def silent(seconds: int):
     time.sleep(seconds)
 `
 
-// logLines is how many lines of a log the page has; logText is what it shows of them, in order.
+// logLines evaluates to the number of log lines that the web UI has loaded, and logText to the
+// visible lines, in order.
 const (
 	logLines = `Math.round(document.querySelector(".log-lines .rows").offsetHeight / 19)`
 	logText  = `[...document.querySelectorAll(".line:not([hidden])")].sort((a, b) => a.getBoundingClientRect().top - b.getBoundingClientRect().top).map((l) => l.lastChild.textContent)`
 )
 
-// mouse moves the mouse with its button pressed, over the points of a way.
+// drag moves the mouse along a path with its button pressed.
 func (b *tab) drag(way ...[2]float64) {
 	b.t.Helper()
 	for i, at := range way {
@@ -76,86 +77,86 @@ func TestLogPage(t *testing.T) {
 	n := m.nodes[0]
 	const all = 20_000
 	run := document[struct{ RunID string }](n, "submit", "printing/count", fmt.Sprint(all), "--no-wait").RunID
-	n.said("", "runs", "inspect", "--wait", run)
+	n.expectCLI("", "runs", "inspect", "--wait", run)
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("Run a workflow")
 	page.call("Runtime.enable", nil)
 
-	// The only step of a run leaves the room to the log, which begins at its end.
-	page.look(1400, 900, "light")
+	// A run with a single step leaves the space to the log, which opens at its end.
+	page.emulate(1400, 900, "light")
 	page.eval(`location.hash = "#/run/` + run + `"`)
-	page.is(fmt.Sprint("line ", all-1), logText+`.at(-1)`)
-	page.is("true", `document.querySelector(".log-pane").offsetHeight > 500`)
-	page.is("500", logLines)
+	page.awaitEval(fmt.Sprint("line ", all-1), logText+`.at(-1)`)
+	page.awaitEval("true", `document.querySelector(".log-pane").offsetHeight > 500`)
+	page.awaitEval("500", logLines)
 
-	// Earlier lines come when a person scrolls there, and what was read stays in place.
+	// Earlier lines load when the user scrolls up, and the lines already shown stay in place.
 	page.eval(`location.hash = "#/log/` + run + `"`)
-	page.is("500", logLines)
+	page.awaitEval("500", logLines)
 	page.eval(`document.querySelector(".log-lines").scrollTop = 0`)
-	page.is("1000", logLines)
-	page.is("true", logText+fmt.Sprintf(`.includes("line %d")`, all-500))
+	page.awaitEval("1000", logLines)
+	page.awaitEval("true", logText+fmt.Sprintf(`.includes("line %d")`, all-500))
 
-	// The node searches all lines, and the words between colours.
+	// The node searches all lines, including the words between color codes.
 	search := func(text string) {
 		page.eval(fmt.Sprintf(`{ const field = document.getElementById("log-filter"); field.value = %q; field.dispatchEvent(new Event("input", { bubbles: true })); }`, text))
 	}
 	search("LINE 77")
-	page.is(fmt.Sprint(1+10+100), logLines)
+	page.awaitEval(fmt.Sprint(1+10+100), logLines)
 	search("sales low")
-	page.is(`sales low \x1b[2J`, logText+`.join("|")`)
-	page.is("sales", `document.querySelector(".line .fore-6").textContent`)
+	page.awaitEval(`sales low \x1b[2J`, logText+`.join("|")`)
+	page.awaitEval("sales", `document.querySelector(".line .fore-6").textContent`)
 	search("nothing like this")
 	page.shows("Nothing of this was printed.")
 
 	// A drag beyond the edge selects lines that were not drawn before.
 	search("")
-	page.is(fmt.Sprint("line ", all-1), logText+`.at(-1)`)
+	page.awaitEval(fmt.Sprint("line ", all-1), logText+`.at(-1)`)
 	page.eval(`addEventListener("copy", (event) => { top.copied = event.clipboardData.getData("text/plain").split("\n"); })`)
 	page.drag([2]float64{800, 700}, [2]float64{800, 650}, [2]float64{800, 20})
-	page.is("true", `Number(document.querySelector(".log-pane [role=status]")?.textContent.split(" ")[0]) > 100`)
+	page.awaitEval("true", `Number(document.querySelector(".log-pane [role=status]")?.textContent.split(" ")[0]) > 100`)
 	page.release([2]float64{800, 20})
 	page.eval(`document.execCommand("copy")`)
-	page.is("true", `top.copied.length > 100 && top.copied.every((line, i) => line === "line " + (Number(top.copied[0].slice(5)) + i))`)
+	page.awaitEval("true", `top.copied.length > 100 && top.copied.every((line, i) => line === "line " + (Number(top.copied[0].slice(5)) + i))`)
 
-	page.is(fmt.Sprint(all+1, " │ line ", all-1), `fetch(document.querySelector(".log-pane [download]").href).then((r) => r.text()).then((text) => { const lines = text.trimEnd().split("\n"); return lines.length + lines.at(-1).slice(-13); })`)
+	page.awaitEval(fmt.Sprint(all+1, " │ line ", all-1), `fetch(document.querySelector(".log-pane [download]").href).then((r) => r.text()).then((text) => { const lines = text.trimEnd().split("\n"); return lines.length + lines.at(-1).slice(-13); })`)
 
 	// The time of a line is a link to it.
 	search("line 1234")
-	page.is("11", logLines)
+	page.awaitEval("11", logLines)
 	link := page.eval(`document.querySelectorAll(".line a")[0].closest(".rows").querySelector(".line a").href`)
 	want := page.eval(`document.querySelector(".line").lastChild.textContent`)
 	page.eval(`location.hash = "#/runs"`)
 	page.shows("Run a workflow")
 	page.eval(`location.href = ` + fmt.Sprintf("%q", link))
-	page.is(want, `document.querySelector(".line.chosen")?.lastChild.textContent`)
-	page.is("true", logText+`.length > 20`)
+	page.awaitEval(want, `document.querySelector(".line.chosen")?.lastChild.textContent`)
+	page.awaitEval("true", logText+`.length > 20`)
 
-	page.logsOfSteps(n)
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	page.checkStepLogs(n)
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }
 
-// logsOfSteps looks at what one of several steps has printed, and at runs that print nothing.
-func (b *tab) logsOfSteps(n *node) {
+// checkStepLogs checks the output of one of several steps, and runs that print nothing.
+func (b *tab) checkStepLogs(n *node) {
 	b.t.Helper()
 	parts := document[struct{ RunID string }](n, "submit", "printing/parts", "--no-wait").RunID
 	for _, colours := range []string{"light", "dark"} {
 		for _, width := range []int{390, 720, 1024, 1440} {
-			b.look(width, 900, colours)
+			b.emulate(width, 900, colours)
 			for _, view := range []string{"run", "log"} {
 				b.eval(`location.hash = "#/` + view + `/` + parts + `"`)
-				b.is("end", logText+`.at(-1)`)
-				b.is("true", `document.documentElement.scrollWidth <= innerWidth && document.querySelector("main").scrollWidth <= innerWidth`)
-				b.is("true", `[...document.querySelectorAll(".log-pane .strip a, .log-pane .strip button, .log-pane .strip input")].every((part) => part.getBoundingClientRect().right <= innerWidth && part.offsetWidth > 50)`)
+				b.awaitEval("end", logText+`.at(-1)`)
+				b.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth && document.querySelector("main").scrollWidth <= innerWidth`)
+				b.awaitEval("true", `[...document.querySelectorAll(".log-pane .strip a, .log-pane .strip button, .log-pane .strip input")].every((part) => part.getBoundingClientRect().right <= innerWidth && part.offsetWidth > 50)`)
 			}
 		}
 	}
 	b.eval(`location.hash = "#/log/` + parts + `?steps=1/printing/part"`)
-	b.is("true", logText+`.length === 10 && `+logText+`.every((text) => text.startsWith("part"))`)
+	b.awaitEval("true", logText+`.length === 10 && `+logText+`.every((text) => text.startsWith("part"))`)
 	going := document[struct{ RunID string }](n, "submit", "printing/silent", "600", "--no-wait").RunID
 	b.eval(`location.hash = "#/run/` + going + `"`)
 	b.shows("Nothing was printed yet.")
-	n.said("", "runs", "cancel", going)
+	n.expectCLI("", "runs", "cancel", going)
 	b.shows("Nothing was printed.")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// chatter talks until its gate opens, and notes outside the engine when it had said what.
+// chatter prints lines until its gate opens, and records the time of each line outside the engine.
 const chatter = `
 
 @workflow()
@@ -31,11 +31,11 @@ def chatter(token, gate):
     return i
 `
 
-// saidBefore counts the lines that a chatter had said at a time.
-func (m *mesh) saidBefore(token string, at time.Time) (count int) {
+// linesPrintedBefore returns the number of lines that chatter had printed by the given time.
+func (m *mesh) linesPrintedBefore(token string, at time.Time) (count int) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join(m.code, "said-"+token))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have begun and not said anything yet
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have started without printing yet
 		m.t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
@@ -46,8 +46,8 @@ func (m *mesh) saidBefore(token string, at time.Time) (count int) {
 	return count
 }
 
-// lines reads the numbers of a chatter's lines by a node; they must come in order, once, without a
-// hole.
+// lines reads chatter's numbered lines through a node. They must be in order, without duplicates or
+// gaps.
 func (m *mesh) lines(n *node, run string) (count int) {
 	m.t.Helper()
 	q := client.LogQuery{Run: run}
@@ -71,9 +71,9 @@ func (m *mesh) lines(n *node, run string) (count int) {
 	}
 }
 
-// TestLogsOutliveTheirNode kills the node of a body that talks: what it had said half a second
-// before is read from each of the others, also when one of them has died too and the first one is
-// back.
+// TestLogsOutliveTheirNode kills the node of a task body that is logging. Lines printed up to half
+// a second earlier can be read from each other node, even after one of those has died too and the
+// first node is back.
 func TestLogsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -84,16 +84,16 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	}
 	m.ready()
 	run := m.submit(m.leader(), "chatter", "c", "never")
-	on := m.where(m.begun("c"))
+	on := m.nodeOfEffect(m.awaitStart("c"))
 	await(t, waitTimeout, func() string {
-		if m.saidBefore("c", time.Now()) < 1000 {
+		if m.linesPrintedBefore("c", time.Now()) < 1000 {
 			return "the body does not talk"
 		}
 		return ""
 	})
 	killed := time.Now()
-	on.killed()
-	want := m.saidBefore("c", killed.Add(-500*time.Millisecond))
+	on.hardKill()
+	want := m.linesPrintedBefore("c", killed.Add(-500*time.Millisecond))
 	others := m.others(on)
 	for _, n := range others {
 		began := time.Now()
@@ -106,7 +106,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	on.start()
 	m.ready()
 	whole := m.lines(on, run)
-	others[0].killed()
+	others[0].hardKill()
 	if got := m.lines(others[1], run); got != whole || got < want {
 		t.Errorf("after the return of one node and the death of another %d lines are shown, %d before", got, whole)
 	}
@@ -117,14 +117,14 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestLogsAreFollowedFromAnyNode: a line is shown by a node that does not run the body within half
-// a second.
+// TestLogsAreFollowedFromAnyNode checks that a node that does not run the task body shows a line
+// within half a second.
 func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
 	run := m.submit(m.leader(), "talk", "f", "f")
-	on := m.where(m.begun("f"))
+	on := m.nodeOfEffect(m.awaitStart("f"))
 	n := m.others(on)[0]
 	heard := make(chan string, 16)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -152,11 +152,11 @@ func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 	}
 	hear("begin f")
 	began := time.Now()
-	m.open("f")
+	m.openGate("f")
 	hear("end f")
 	took := time.Since(began)
 	t.Logf("a line was heard by another node after %s", took.Round(time.Millisecond))
-	if took > 2*time.Second { // half a second, and a machine that is busy with other tests
+	if took > 2*time.Second { // half a second, plus slack for a busy machine
 		t.Errorf("a line was heard after %s", took)
 	}
 	cancel()

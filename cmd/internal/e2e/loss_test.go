@@ -11,33 +11,33 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// abandonAfter is the short lease of an execution, and late how much later than that a lost node's
-// work may be given up.
+// abandonAfter is the short lease of an execution. abandonSlack is how much later than that a lost
+// node's work may be abandoned.
 const (
 	abandonAfter = 10 * time.Second
-	late         = 5 * time.Second
+	abandonSlack = 5 * time.Second
 )
 
-// runOnFollower starts bodies until one runs on a node that does not lead.
+// runOnFollower submits runs until one executes on a follower.
 func (m *mesh) runOnFollower(prefix string) (run string, body effect, on *node) {
 	m.t.Helper()
 	leader := m.leader()
 	for i := range 50 {
 		token := prefix + strconv.Itoa(i)
 		run = m.submit(leader, "single", token, token)
-		body = m.begun(token)
-		if on = m.where(body); on != leader {
+		body = m.awaitStart(token)
+		if on = m.nodeOfEffect(body); on != leader {
 			return run, body, on
 		}
-		m.open(token)
+		m.openGate(token)
 		m.value(leader, run)
 	}
 	m.t.Fatal("the leader gets all the work")
 	return "", effect{}, nil
 }
 
-// abandoned waits until a run is given up.
-func (m *mesh) abandoned(n *node, run string, timeout time.Duration) {
+// awaitAbandoned waits until a run is abandoned.
+func (m *mesh) awaitAbandoned(n *node, run string, timeout time.Duration) {
 	m.t.Helper()
 	r, err := m.result(n, run, timeout)
 	if err != nil {
@@ -48,7 +48,7 @@ func (m *mesh) abandoned(n *node, run string, timeout time.Duration) {
 	}
 }
 
-// sessions are the ids of the sessions that are connected.
+// sessions returns the IDs of the connected sessions.
 func (m *mesh) sessions(n *node) map[string]bool {
 	m.t.Helper()
 	doc, err := n.client.Sessions(m.t.Context(), m.workspace)
@@ -64,7 +64,7 @@ func (m *mesh) sessions(n *node) map[string]bool {
 	return ids
 }
 
-// TestExecutingNodeDies kills the node that executes: its guard says so, and the execution is
+// TestExecutingNodeDies kills the executing node. Its guard reports that, and the execution is
 // abandoned at once.
 func TestExecutingNodeDies(t *testing.T) {
 	t.Parallel()
@@ -72,8 +72,8 @@ func TestExecutingNodeDies(t *testing.T) {
 	run, body, on := m.runOnFollower("d")
 	leader := m.leader()
 	began := time.Now()
-	on.killed()
-	m.abandoned(leader, run, abandonAfter+late)
+	on.hardKill()
+	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
 	took := time.Since(began)
 	t.Logf("F6b: abandoned %s after kill -9 of the executing node", took.Round(time.Millisecond))
 	if took > 5*time.Second {
@@ -96,7 +96,7 @@ func TestExecutingNodeDies(t *testing.T) {
 	m.verify(false)
 }
 
-// TestWaitingClientLearnsOfLoss looks at what a user sees who waits for a run whose node dies.
+// TestWaitingClientLearnsOfLoss checks what a user sees while waiting for a run whose node dies.
 func TestWaitingClientLearnsOfLoss(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -106,14 +106,14 @@ func TestWaitingClientLearnsOfLoss(t *testing.T) {
 		token := "w" + strconv.Itoa(i)
 		log := m.dir + "/cli-" + token
 		p := launch(t, log, m.dir, []string{bin + "/coflux", "--host", leader.host(), "submit", "flows/single", `"` + token + `"`, `"` + token + `"`})
-		on := m.where(m.begun(token))
+		on := m.nodeOfEffect(m.awaitStart(token))
 		if on == leader {
-			m.open(token)
+			m.openGate(token)
 			p.wait(t, waitTimeout)
 			continue
 		}
-		on.killed()
-		if status := p.wait(t, abandonAfter+late); status != 1 {
+		on.hardKill()
+		if status := p.wait(t, abandonAfter+abandonSlack); status != 1 {
 			t.Errorf("the exit status is %d, want 1", status)
 		}
 		said, err := os.ReadFile(log)
@@ -125,7 +125,7 @@ func TestWaitingClientLearnsOfLoss(t *testing.T) {
 	t.Fatal("the leader gets all the work")
 }
 
-// TestExecutingNodeAndGuardDie also kills the guard: then the lease has to run out.
+// TestExecutingNodeAndGuardDie also kills the guard, so the lease has to expire.
 func TestExecutingNodeAndGuardDie(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -138,23 +138,23 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	on.killed()
+	on.hardKill()
 	await(t, 2*time.Second, func() string {
 		if alive(body.PID) {
 			return "the body outlives node and guard"
 		}
 		return ""
 	})
-	m.abandoned(leader, run, abandonAfter+late)
+	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
 	t.Logf("abandoned %s after kill -9 of the executing node and its guard", time.Since(began).Round(time.Millisecond))
-	if took := time.Since(began); took > abandonAfter+late {
+	if took := time.Since(began); took > abandonAfter+abandonSlack {
 		t.Errorf("abandoned only after %s", took)
 	}
 	m.verify(false)
 }
 
-// TestExecutingNodeHangs stops the node's process: the guard ends its bodies before the leader
-// gives them up; after it goes on it has a new session.
+// TestExecutingNodeHangs suspends the node's process. The guard kills its task bodies before the
+// leader abandons them. After resuming, the node has a new session.
 func TestExecutingNodeHangs(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -164,23 +164,23 @@ func TestExecutingNodeHangs(t *testing.T) {
 	before := m.sessions(leader)
 	began := time.Now()
 	on.signal(t, syscall.SIGSTOP)
-	outlived := make(chan bool, 1) // whether the body was alive when it was given up
+	outlived := make(chan bool, 1) // whether the body was alive when it was abandoned
 	go func() {
-		_, _ = awaitResult(t.Context(), leader, m.workspace, run, abandonAfter+late)
+		_, _ = awaitResult(t.Context(), leader, m.workspace, run, abandonAfter+abandonSlack)
 		outlived <- alive(body.PID)
 	}()
-	await(t, abandonAfter+late, func() string {
+	await(t, abandonAfter+abandonSlack, func() string {
 		if alive(body.PID) {
 			return "the body of a hung node is alive"
 		}
 		return ""
 	})
 	fenced := time.Since(began)
-	m.open(body.Token)
+	m.openGate(body.Token)
 	if <-outlived {
 		t.Error("the body was alive when it was given up (I6)")
 	}
-	m.abandoned(leader, run, abandonAfter+late)
+	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
 	lost := time.Since(began)
 	t.Logf("a hung node: body dead after %s, abandoned after %s", fenced.Round(time.Millisecond), lost.Round(time.Millisecond))
 	if fenced >= abandonAfter {
@@ -197,15 +197,15 @@ func TestExecutingNodeHangs(t *testing.T) {
 	if fresh != 1 {
 		t.Errorf("%d sessions are new after the node went on, want 1", fresh)
 	}
-	m.abandoned(on, run, waitTimeout) // a late result did not count
+	m.awaitAbandoned(on, run, waitTimeout) // a late result was ignored
 	again := m.submit(on, "single", "again", "")
 	m.value(on, again)
 	m.settle(waitTimeout)
 	m.verify(false)
 }
 
-// TestGuardDies kills the guard of a node that executes: its bodies die with it, and the node goes
-// on with a new one.
+// TestGuardDies kills the guard of an executing node. Its task bodies die with it, and the node
+// continues with a new guard.
 func TestGuardDies(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -225,12 +225,12 @@ func TestGuardDies(t *testing.T) {
 		}
 		return ""
 	})
-	m.abandoned(m.leader(), run, abandonAfter+late)
+	m.awaitAbandoned(m.leader(), run, abandonAfter+abandonSlack)
 	t.Logf("abandoned %s after kill -9 of the guard", time.Since(began).Round(time.Millisecond))
 	for i := range 50 {
 		token := "v" + strconv.Itoa(i)
 		m.value(on, m.submit(on, "single", token, ""))
-		if m.where(m.begun(token)) == on {
+		if m.nodeOfEffect(m.awaitStart(token)) == on {
 			if now := guards(on.id); len(now) != 1 || now[0] == old[0] {
 				t.Errorf("%s has the guards %v", on.name, now)
 			}

@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// build makes the programs, once for all tests.
+// build builds the programs, once for all tests.
 func build(dir string) error {
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", dir+string(filepath.Separator), "./cmd/coflux", "./cmd/coflux-node")
 	cmd.Dir = filepath.Join("..", "..", "..")
@@ -54,7 +54,7 @@ func build(dir string) error {
 	return nil
 }
 
-// slow marks a test that takes long.
+// slow skips a long-running test unless COFLUX_SLOW is set.
 func slow(t *testing.T) {
 	t.Helper()
 	if os.Getenv("COFLUX_SLOW") == "" {
@@ -62,7 +62,7 @@ func slow(t *testing.T) {
 	}
 }
 
-// await polls until missing says "", which is what is still missing.
+// await polls until missing, which describes what is still missing, returns "".
 func await(t *testing.T, timeout time.Duration, missing func() string) {
 	t.Helper()
 	if what := poll(timeout, missing); what != "" {

@@ -2,7 +2,7 @@ package e2e
 
 import "testing"
 
-// TestMaintenance drains the only node on the page, starts it again, and brings it back.
+// TestMaintenance drains the only node in the web UI, restarts it, and returns it to service.
 func TestMaintenance(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -18,17 +18,17 @@ func TestMaintenance(t *testing.T) {
 	}
 	press("Drain")
 	page.shows("it takes no new work. Nothing runs there.", n.name+" is drained")
-	run := submitted(n, "labelled/invoice", "1")
-	n.stopped()
+	run := submitNoWait(n, "labelled/invoice", "1")
+	n.gracefulStop()
 	n.start()
 	m.ready()
-	n.said("alive, drained", "nodes")
-	n.said("are drained: 'coflux nodes back "+n.name+"'", "why", run)
+	n.expectCLI("alive, drained", "nodes")
+	n.expectCLI("are drained: 'coflux nodes back "+n.name+"'", "why", run)
 	press("Back to work")
 	if got := m.value(n, run); got != "1" {
 		t.Errorf("the run gave %s", got)
 	}
-	n.said(`"busy": ?0`, "nodes", "drain", n.name, "--wait", "-o", "json")
-	n.said("", "nodes", "back", n.name)
-	n.said("^R", "submit", "labelled/invoice", "2")
+	n.expectCLI(`"busy": ?0`, "nodes", "drain", n.name, "--wait", "-o", "json")
+	n.expectCLI("", "nodes", "back", n.name)
+	n.expectCLI("^R", "submit", "labelled/invoice", "2")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMemo has equal calls share an execution: within a run, also after another node leads, and
-// when the run's root is run again.
+// TestMemo checks that equal calls within a run share an execution, even after a leader change and
+// when the run's root is rerun.
 func TestMemo(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -71,7 +71,7 @@ func TestMemo(t *testing.T) {
 		t.Errorf("memo keys: %s", o)
 	}
 
-	m.leader().killed()
+	m.leader().hardKill()
 	n = m.leader()
 	post(t, n, "rerun_step", `{"workspaceId":"`+m.workspace+`","stepId":"`+id+`:1"}`)
 	o = n.cli("runs", "inspect", "--wait", id, "-o", "json")
@@ -87,7 +87,7 @@ func TestMemo(t *testing.T) {
 	}
 }
 
-// post asks a node and expects the answer 200.
+// post sends a POST request to a node and expects status 200.
 func post(t *testing.T, n *node, path, body string) {
 	t.Helper()
 	rep, err := http.Post("http://"+n.host()+"/api/"+path, "application/json", strings.NewReader(body))

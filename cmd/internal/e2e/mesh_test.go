@@ -21,8 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// waitTimeout is how long a test waits for what must come; the machine may be busy with other
-// things.
+// waitTimeout is how long a test waits for an expected event. It allows for a busy machine.
 const waitTimeout = 60 * time.Second
 
 // node is one node of a mesh; its process may be killed and started again.
@@ -30,12 +29,12 @@ type node struct {
 	*proc
 	m                  *mesh
 	name, id           string
-	program            string // the file of coflux-node
+	program            string // path of the coflux-node binary
 	dir, log           string
 	ip, netns          string // netns is empty on loopback
 	http, gossip, peer int
 	args, env          []string
-	serves             bool         // the module flows
+	serves             bool         // whether it serves the module flows
 	starts             atomic.Int64 // how often the process was started
 	client             *client.Client
 }
@@ -47,15 +46,15 @@ type mesh struct {
 	code      string // the module's directory, with effects and gates
 	nodes     []*node
 	workspace string
-	program   string   // that nodes are added with
-	env       []string // likewise
-	token     string   // of clients; "" if they need none
+	program   string   // the binary for new nodes
+	env       []string // the environment for new nodes
+	token     string   // the client token; "" if none is needed
 	hist      *history
 	transport *http.Transport
-	retries   map[string]int // by token: how often its body may be tried again
+	retries   map[string]int // allowed retries, by token
 }
 
-// newMesh makes a directory with the module flows, and no nodes.
+// newMesh returns a mesh with no nodes and a directory that contains the module flows.
 func newMesh(t *testing.T) *mesh {
 	t.Helper()
 	m := &mesh{t: t, dir: t.TempDir(), program: filepath.Join(bin, "coflux-node"), transport: client.Transport(), hist: newHistory(), retries: map[string]int{}}
@@ -68,7 +67,7 @@ func newMesh(t *testing.T) *mesh {
 	return m
 }
 
-// startMesh starts a mesh of n nodes and waits until all can do everything.
+// startMesh starts a mesh of n nodes and waits until all are ready.
 func startMesh(t *testing.T, n int, args ...string) *mesh {
 	t.Helper()
 	m := newMesh(t)
@@ -101,7 +100,7 @@ func (m *mesh) addAt(ip, netns string, args ...string) *node {
 	n.dir, n.log = filepath.Join(m.dir, n.name), filepath.Join(m.dir, n.name+".log")
 	n.env = m.env
 	n.client = &client.Client{HTTPClient: &http.Client{Transport: m.transport}, DialPatience: time.Nanosecond, AttemptTimeout: 12 * time.Second}
-	n.identifyClient()
+	n.configureClient()
 	n.args = append([]string{"--name", n.name, "--data-dir", n.dir, "--path", m.code, "--http-port", strconv.Itoa(n.http),
 		"--gossip-port", strconv.Itoa(n.gossip), "--peer-port", strconv.Itoa(n.peer), "--drain-timeout", "3s"}, args...)
 	if i > 1 {
@@ -113,8 +112,8 @@ func (m *mesh) addAt(ip, netns string, args ...string) *node {
 	return n
 }
 
-// identifyClient has the client of a node speak as the mesh asks for.
-func (n *node) identifyClient() {
+// configureClient sets the URL and token of the node's client as the mesh requires.
+func (n *node) configureClient() {
 	n.client.Base, n.client.Token = "http://"+n.host(), n.m.token
 	if n.m.token != "" {
 		n.client.Base = "https://" + n.host()
@@ -123,7 +122,7 @@ func (n *node) identifyClient() {
 
 func (n *node) host() string { return net.JoinHostPort(n.ip, strconv.Itoa(n.http)) }
 
-// start starts the node's process, or starts it again.
+// start starts or restarts the node's process.
 func (n *node) start() {
 	n.m.t.Helper()
 	argv := append([]string{n.program}, n.args...)
@@ -134,30 +133,30 @@ func (n *node) start() {
 	n.proc = launch(n.m.t, n.log, n.m.dir, argv, n.env...)
 }
 
-// killed ends the node's process without warning.
-func (n *node) killed() {
+// hardKill kills the node's process with SIGKILL.
+func (n *node) hardKill() {
 	n.m.t.Helper()
 	n.kill(n.m.t)
 }
 
-// stopped ends the node as an operator does.
-func (n *node) stopped() {
+// gracefulStop stops the node with SIGTERM, as an operator does.
+func (n *node) gracefulStop() {
 	n.m.t.Helper()
 	n.signal(n.m.t, syscall.SIGTERM)
 	if status := n.wait(n.m.t, 30*time.Second); status != 0 {
-		n.m.t.Errorf("%s ended with status %d after SIGTERM:\n%s", n.name, status, n.lastWords())
+		n.m.t.Errorf("%s ended with status %d after SIGTERM:\n%s", n.name, status, n.crashLog())
 	}
 }
 
-// tail is the end of the node's log.
+// tail returns the last lines of the node's log.
 func (n *node) tail(lines int) string {
 	text, _ := os.ReadFile(n.log)
 	all := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
 	return strings.Join(all[max(len(all)-lines, 0):], "\n")
 }
 
-// lastWords is the latest stack trace in the node's log, or else its end.
-func (n *node) lastWords() string {
+// crashLog returns the latest stack trace in the node's log, or else the end of the log.
+func (n *node) crashLog() string {
 	text, _ := os.ReadFile(n.log)
 	for _, word := range []string{"\npanic: ", "\nfatal error: "} {
 		if i := strings.LastIndex(string(text), word); i >= 0 {
@@ -181,13 +180,13 @@ func (m *mesh) close() {
 	m.transport.CloseIdleConnections()
 	if m.t.Failed() {
 		for _, n := range m.nodes {
-			m.t.Logf("the last words of %s:\n%s", n.name, n.lastWords())
+			m.t.Logf("the last words of %s:\n%s", n.name, n.crashLog())
 		}
 	}
-	m.bury()
+	m.cleanUpProcesses()
 }
 
-// running are the nodes whose processes run.
+// running returns the nodes whose processes are running.
 func (m *mesh) running() (up []*node) {
 	for _, n := range m.nodes {
 		if n.proc != nil && n.proc.running() {
@@ -221,7 +220,7 @@ func (m *mesh) unready() string {
 		if n.proc == nil || n.proc.running() {
 			continue
 		}
-		if status := n.cmd.ProcessState.ExitCode(); status > 0 && status != removed {
+		if status := n.cmd.ProcessState.ExitCode(); status > 0 && status != removedExitStatus {
 			m.t.Fatalf("%s ended with status %d", n.name, status)
 		}
 	}
@@ -235,7 +234,7 @@ func (m *mesh) unready() string {
 		}
 		alive, voters := 0, 0
 		for _, o := range doc.Value.Nodes {
-			if o.Self && len(o.Modules) < n.repos() { // what is still being imported is not listed
+			if o.Self && len(o.Modules) < n.repos() { // modules still being imported are not listed
 				return fmt.Sprintf("%s has imported %d of %d modules", n.name, len(o.Modules), n.repos())
 			}
 			if o.State == "alive" {
@@ -252,7 +251,7 @@ func (m *mesh) unready() string {
 	return m.unserved(ctx, up)
 }
 
-// repos is the number of modules that a node is told to serve.
+// repos returns the number of modules that the node is configured to serve.
 func (n *node) repos() (count int) {
 	for _, arg := range n.args {
 		if arg == "--repo" {
@@ -262,7 +261,7 @@ func (n *node) repos() (count int) {
 	return count
 }
 
-// unserved says how many nodes do not serve the module yet.
+// unserved describes how many nodes do not serve the module yet.
 func (m *mesh) unserved(ctx context.Context, up []*node) string {
 	workspaces, err := up[0].client.Workspaces(ctx)
 	if err != nil {
@@ -314,7 +313,7 @@ func (m *mesh) findWorkspace() {
 	m.workspace = slices.Collect(maps.Keys(doc.Value))[0]
 }
 
-// leader waits until a running node is known to lead, and returns it.
+// leader waits until a running node is known to be the leader, and returns it.
 func (m *mesh) leader() (leads *node) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
@@ -337,7 +336,7 @@ func (m *mesh) leader() (leads *node) {
 	return leads
 }
 
-// others are the running nodes but for these.
+// others returns the running nodes except the given ones.
 func (m *mesh) others(but ...*node) []*node {
 	return slices.DeleteFunc(m.running(), func(n *node) bool { return slices.Contains(but, n) })
 }
@@ -347,7 +346,7 @@ var ports struct {
 	next int
 }
 
-// freePorts finds three ports in a row that are free, below the range for outgoing connections.
+// freePorts finds three consecutive free ports below the ephemeral range.
 func freePorts(t *testing.T) int {
 	t.Helper()
 	ports.Lock()

@@ -22,8 +22,9 @@ def measured(token, gate):
     effect("end", token)
 `
 
-// recorded tells what a node shows too little of the metrics of a run; "" when it shows all.
-func recorded(n *node, run string) string {
+// missingMetrics describes which metrics of a run the node does not show, or returns "" if it shows
+// all.
+func missingMetrics(n *node, run string) string {
 	ctx := n.m.t.Context()
 	page, err := n.client.Metrics(ctx, client.MetricQuery{Run: run, Keys: []string{"loss"}})
 	if err != nil {
@@ -50,8 +51,8 @@ func recorded(n *node, run string) string {
 	return ""
 }
 
-// TestMetricsOutliveTheirNode: the points of a body and their definitions are read from all nodes,
-// also when its own is dead.
+// TestMetricsOutliveTheirNode checks that a task body's data points and their definitions can be
+// read from all nodes, even after its own node has died.
 func TestMetricsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -62,17 +63,17 @@ func TestMetricsOutliveTheirNode(t *testing.T) {
 	}
 	m.ready()
 	run := m.submit(m.leader(), "measured", "m", "never")
-	on := m.where(m.begun("m"))
+	on := m.nodeOfEffect(m.awaitStart("m"))
 	for _, n := range m.nodes {
-		await(t, waitTimeout, func() string { return recorded(n, run) })
+		await(t, waitTimeout, func() string { return missingMetrics(n, run) })
 	}
-	on.killed()
+	on.hardKill()
 	for _, n := range m.others(on) {
-		await(t, waitTimeout, func() string { return recorded(n, run) })
+		await(t, waitTimeout, func() string { return missingMetrics(n, run) })
 	}
 }
 
-// TestWorkersMetrics: those of an agent-only process arrive too.
+// TestWorkersMetrics checks that the metrics of an agent-only process arrive too.
 func TestWorkersMetrics(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -81,10 +82,10 @@ func TestWorkersMetrics(t *testing.T) {
 	n := m.add()
 	m.ready()
 	m.worker(n.host())
-	m.served(n, 1)
+	m.awaitAgents(n, 1)
 	run := m.submit(n, "measured", "w", "w")
-	m.begun("w")
-	await(t, waitTimeout, func() string { return recorded(n, run) })
-	m.open("w")
+	m.awaitStart("w")
+	await(t, waitTimeout, func() string { return missingMetrics(n, run) })
+	m.openGate("w")
 	m.value(n, run)
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// answerWithin is how long a node without a quorum looks for one before it says so.
-const answerWithin = 11 * time.Second
+// noQuorumTimeout is how long a node waits for a quorum before it reports that there is none.
+const noQuorumTimeout = 11 * time.Second
 
-// reply is an answer over HTTP.
+// reply is an HTTP response.
 type reply struct {
 	status int
 	header http.Header
@@ -26,7 +26,7 @@ type reply struct {
 	took   time.Duration
 }
 
-// ask sends one request, once.
+// ask sends one request, without retries.
 func (n *node) ask(method, path, body string) reply {
 	n.m.t.Helper()
 	began := time.Now()
@@ -67,8 +67,8 @@ func (n *node) readStale(ctx context.Context, workspace, run string) (doc client
 	return doc, json.NewDecoder(res.Body).Decode(&doc.Value)
 }
 
-// TestMinority kills two of three nodes: the last one refuses what needs a majority, and shows what
-// it has.
+// TestMinority kills two of three nodes. The last one refuses requests that need a majority, and
+// serves the data that it has.
 func TestMinority(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -76,8 +76,8 @@ func TestMinority(t *testing.T) {
 	last := m.nodes[2]
 	run := m.submit(last, "single", "before", "")
 	m.value(last, run)
-	m.nodes[0].killed()
-	m.nodes[1].killed()
+	m.nodes[0].hardKill()
+	m.nodes[1].hardKill()
 
 	submit := `{"workspaceId":"` + m.workspace + `","module":"flows","target":"single","arguments":[["json","\"alone\""],["json","\"\""]]}`
 	read := "/topics/workspaces/" + m.workspace + "/runs/" + run
@@ -93,7 +93,7 @@ func TestMinority(t *testing.T) {
 		if !strings.Contains(r.body, "?consistency=stale") {
 			t.Errorf("no hint in %s", r.body)
 		}
-		if r.took > answerWithin {
+		if r.took > noQuorumTimeout {
 			t.Errorf("refused only after %s", r.took)
 		}
 	}
@@ -115,24 +115,24 @@ func TestMinority(t *testing.T) {
 	}
 	m.minorityCLI(last, run)
 
-	// One of the two comes back: a majority again.
+	// One of the two restarts, which restores the majority.
 	m.nodes[0].start()
 	m.value(last, m.submit(last, "single", "after", ""))
 	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// minorityCLI looks at what a user sees who asks the last node.
+// minorityCLI checks what a user sees when querying the last node.
 func (m *mesh) minorityCLI(last *node, run string) {
 	m.t.Helper()
-	o := exe(m.t, m.dir, nil, 3*answerWithin, "coflux", "--host", last.host(), "runs", "list")
+	o := exe(m.t, m.dir, nil, 3*noQuorumTimeout, "coflux", "--host", last.host(), "runs", "list")
 	if o.status != 0 || !strings.Contains(o.stdout, run) {
 		m.t.Errorf("runs list: %s", o)
 	}
 	if want := `(?m)^no quorum: showing this node's own copy, last in touch with a leader \S+ ago$`; !regexp.MustCompile(want).MatchString(o.stderr) {
 		m.t.Errorf("runs list does not say that it is old: %s", o)
 	}
-	o = exe(m.t, m.dir, nil, answerWithin, "coflux", "--host", last.host(), "nodes")
+	o = exe(m.t, m.dir, nil, noQuorumTimeout, "coflux", "--host", last.host(), "nodes")
 	if o.status != 0 || !strings.Contains(o.stdout, "gone") && !strings.Contains(o.stdout, "suspect") {
 		m.t.Errorf("nodes: %s", o)
 	}

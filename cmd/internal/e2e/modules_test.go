@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// reloadWithin is when new code is used on an idle machine: a second, and the time of its import.
+// reloadWithin is how soon new code is used on an idle machine: one second, plus its import time.
 const reloadWithin = 2 * time.Second
 
-// versioned is a module whose code says which version it is.
+// versioned returns a module whose code reports the given version.
 func versioned(version string) string {
 	return `
 import flows
@@ -56,7 +56,7 @@ func TestReload(t *testing.T) {
 		t.Fatalf("version %s, want one", got)
 	}
 	running := launch(t, m.dir+"/running", m.dir, []string{bin + "/coflux", "--host", n.host(), "-o", "json", "submit", "versions/version", `"v1"`, `"reload"`})
-	m.begun("v1")
+	m.awaitStart("v1")
 
 	m.write("versions.py", versioned("two"))
 	edited := time.Now()
@@ -73,7 +73,7 @@ func TestReload(t *testing.T) {
 	if took > 5*reloadWithin {
 		t.Errorf("new code was used only after %s", took)
 	}
-	m.open("reload")
+	m.openGate("reload")
 	if status := running.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the run that went on ended with status %d", status)
 	}
@@ -107,14 +107,14 @@ func TestReload(t *testing.T) {
 	if o := n.cli("nodes"); strings.Contains(o.stdout, "failed") {
 		t.Errorf("after the repair: %s", o)
 	}
-	// Broken code counts as none; that nothing had changed after the start is not said.
+	// Broken code does not count, and nothing is logged when the code is unchanged after startup.
 	if log := n.tail(1000); strings.Count(log, "module served: module=versions") != 3 || !strings.Contains(log, "generation=3") {
 		t.Errorf("the log does not say that the module was served three times:\n%s", log)
 	}
 }
 
-// TestSubmissionsWhileCodeIsBroken saves code that cannot be imported. Submissions say so, and do
-// not import it again and again.
+// TestSubmissionsWhileCodeIsBroken saves code that cannot be imported. Submissions report that, and
+// do not import it repeatedly.
 func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -140,8 +140,8 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	}
 }
 
-// TestSubmissionAfterARepair: a submission waits for the repair of a module that could never be
-// imported.
+// TestSubmissionAfterARepair checks that a submission waits for the fix of a module that has never
+// been imported successfully.
 func TestSubmissionAfterARepair(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -155,14 +155,14 @@ func TestSubmissionAfterARepair(t *testing.T) {
 		}
 	}
 	m.write("versions.py", versioned("one"))
-	n.said("one", "submit", "--result", "versions/version", "a", "")
+	n.expectCLI("one", "submit", "--result", "versions/version", "a", "")
 	if o := n.cli("submit", "versions", "version"); o.status != 2 || !strings.Contains(o.stderr, "such as versions/") {
 		t.Errorf("the name of a module: %s", o)
 	}
 }
 
-// TestBrokenModule has a module that cannot be imported: the others are served, and node and
-// command line say why.
+// TestBrokenModule includes a module that cannot be imported. The other modules are served, and the
+// node and the CLI report the reason.
 func TestBrokenModule(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -170,13 +170,13 @@ func TestBrokenModule(t *testing.T) {
 	m.write("broken.py", "import no_such_module\n")
 	n := m.add("--repo", "broken", "--repo", "flows")
 	m.ready()
-	n.said(`(?m)^n1 \* .* broken \(failed\), flows$`, "nodes")
-	n.said(`(?m)^n1: module broken failed to load \(not served\):\n  .*no_such_module`, "nodes")
+	n.expectCLI(`(?m)^n1 \* .* broken \(failed\), flows$`, "nodes")
+	n.expectCLI(`(?m)^n1: module broken failed to load \(not served\):\n  .*no_such_module`, "nodes")
 	if log := n.tail(100); !strings.Contains(log, "module cannot be imported: module=broken") || !strings.Contains(log, "no_such_module") {
 		t.Errorf("the log does not say which module and why:\n%s", log)
 	}
-	run := n.said(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
-	n.said(`^"Hello, Joe!"\n$`, "runs", "result", run)
+	run := n.expectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
+	n.expectCLI(`^"Hello, Joe!"\n$`, "runs", "result", run)
 	if o := n.cli("submit", "broken/anything"); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to get workflow: ") {
 		t.Errorf("submit to the broken module: %s", o)
 	}

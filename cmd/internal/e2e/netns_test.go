@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// wires are network namespaces, one per node, on a bridge.
-type wires struct {
+// virtualNetwork is a set of network namespaces, one per node, on a bridge.
+type virtualNetwork struct {
 	t      *testing.T
 	prefix string
 	subnet string
@@ -24,23 +24,23 @@ func ip(args ...string) error {
 	return nil
 }
 
-// bridges are those that this program has made.
+// bridges lists the bridges that this test binary has created.
 var bridges []string
 
-// removeBridges is called when all tests are over.
+// removeBridges is called after all tests have finished.
 func removeBridges() {
 	for _, name := range bridges {
 		_ = ip("link", "del", name)
 	}
 }
 
-// newWires makes the namespaces, or skips the test where that is not possible. Then it lets the
-// test run in parallel.
+// newVirtualNetwork creates the namespaces, or skips the test if that is not possible. It then
+// marks the test as parallel.
 //
-// A browser drops its requests whenever the machine gains or loses an address, and its page stays
-// empty. So a bridge gets its address while no other test runs and keeps it to the end, and no link
-// gets an IPv6 address, which would appear later.
-func newWires(t *testing.T, nodes int) *wires {
+// A browser drops its requests whenever the machine gains or loses an address, which leaves its
+// page empty. So a bridge gets its address while no other test is running and keeps it until the
+// end, and no link gets an IPv6 address, which would appear later.
+func newVirtualNetwork(t *testing.T, nodes int) *virtualNetwork {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
@@ -49,7 +49,7 @@ func newWires(t *testing.T, nodes int) *wires {
 		t.Skip("network namespaces need the program ip")
 	}
 	n := len(bridges) + 1
-	w := &wires{t: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
+	w := &virtualNetwork{t: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
 	bridges = append(bridges, w.prefix)
 	t.Cleanup(func() {
 		for i := range nodes {
@@ -81,24 +81,24 @@ func newWires(t *testing.T, nodes int) *wires {
 	return w
 }
 
-func (w *wires) ns(i int) string   { return fmt.Sprintf("%sn%d", w.prefix, i) }
-func (w *wires) port(i int) string { return fmt.Sprintf("%sv%d", w.prefix, i) }
-func (w *wires) ip(i int) string   { return fmt.Sprintf("%s%d", w.subnet, i+1) }
+func (w *virtualNetwork) ns(i int) string   { return fmt.Sprintf("%sn%d", w.prefix, i) }
+func (w *virtualNetwork) port(i int) string { return fmt.Sprintf("%sv%d", w.prefix, i) }
+func (w *virtualNetwork) ip(i int) string   { return fmt.Sprintf("%s%d", w.subnet, i+1) }
 
-// cut takes a node off the network, or puts it back.
-func (w *wires) cut(i int, state string) {
+// cut disconnects a node from the network, or reconnects it.
+func (w *virtualNetwork) cut(i int, state string) {
 	w.t.Helper()
 	if err := ip("link", "set", w.port(i), state); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// TestPartition cuts nodes off that execute: first one that follows, then the leader. On the
-// cut-off side the bodies die before the others give them up; the others go on; after the cut all
-// are one mesh again.
+// TestPartition partitions executing nodes from the mesh: first a follower, then the leader. The
+// task bodies on the isolated node die before the other nodes abandon them, and the other nodes
+// keep working. After the partition heals, all nodes form one mesh again.
 func TestPartition(t *testing.T) {
 	slow(t)
-	w := newWires(t, 3)
+	w := newVirtualNetwork(t, 3)
 	m := newMesh(t)
 	for i := range 3 {
 		args := []string{"--repo", "flows", "--insecure", "--bind", w.ip(i)}
@@ -123,7 +123,7 @@ func TestPartition(t *testing.T) {
 	m.verify(false)
 }
 
-func (m *mesh) partition(t *testing.T, w *wires, role string) {
+func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	var run string
 	var body effect
 	var off *node
@@ -134,11 +134,11 @@ func (m *mesh) partition(t *testing.T, w *wires, role string) {
 		leader := m.leader()
 		token := fmt.Sprintf("%s%d", strings.ReplaceAll(role, " ", "-"), i)
 		run = m.submit(m.nodes[i%3], "single", token, token)
-		body = m.begun(token)
-		if off = m.where(body); (off == leader) == (role == "the leader") {
+		body = m.awaitStart(token)
+		if off = m.nodeOfEffect(body); (off == leader) == (role == "the leader") {
 			break
 		}
-		m.open(token)
+		m.openGate(token)
 		m.value(leader, run)
 	}
 	rest := m.others(off)
@@ -177,7 +177,7 @@ func (m *mesh) partition(t *testing.T, w *wires, role string) {
 	if limit := abandonAfter + 2*time.Second; took > limit {
 		t.Errorf("given up after %s, want at most %s", took, limit)
 	}
-	m.abandoned(rest[1], run, waitTimeout)
+	m.awaitAbandoned(rest[1], run, waitTimeout)
 	m.hist.nemesis("heal", off)
 	w.cut(k, "up")
 	m.transport.CloseIdleConnections()

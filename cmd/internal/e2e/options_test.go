@@ -49,7 +49,7 @@ var operations = map[string]func(*matrix){
 			x.add(x.args...).serves = true
 		}
 		x.ready()
-		first.stopped()
+		first.gracefulStop()
 		x.release()
 	},
 	"cancel": func(x *matrix) {
@@ -67,7 +67,7 @@ var operations = map[string]func(*matrix){
 	"deploy": func(x *matrix) {
 		x.parked()
 		x.write("options.py", strings.Replace(x.source, "VERSION = 1", "VERSION = 2", 1))
-		x.nodes[0].said("", "deploy", x.code)
+		x.nodes[0].expectCLI("", "deploy", x.code)
 		x.release()
 	},
 	"rerun": func(x *matrix) {
@@ -95,7 +95,7 @@ var operations = map[string]func(*matrix){
 	},
 	"archive": func(x *matrix) {
 		x.failed()
-		x.nodes[0].said("", "history", "set", "--archive-after", "1s")
+		x.nodes[0].expectCLI("", "history", "set", "--archive-after", "1s")
 		await(x.t, waitTimeout, func() string {
 			if got, want := x.packedRuns(x.nodes[0]), len(x.runs(x.nodes[0])); got != want {
 				return fmt.Sprintf("%d runs are archived, want %d\n%s", got, want, x.nodes[0].cli("runs", "list", "--limit", "100"))
@@ -207,8 +207,8 @@ func startMatrix(t *testing.T, operation string) *matrix {
 	if err := n.client.SetSecret(t.Context(), x.workspace, "PASSWORD", "open sesame"); err != nil {
 		t.Fatal(err)
 	}
-	n.said("", "calendars", "set", "office")
-	n.said("", "deploy", x.code)
+	n.expectCLI("", "calendars", "set", "office")
+	n.expectCLI("", "deploy", x.code)
 	for _, p := range x.pairs {
 		p.note("operation", operation)
 		p.submit()

@@ -16,12 +16,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// published are what is installed from the registry: the packages that programs for Coflux 0.11 and
+// published lists the packages installed from the registry: those that programs for Coflux 0.11 and
 // 0.12 use. They are run, never read.
 var published = []string{"coflux>=0.11,<0.12", "coflux>=0.12,<0.13"}
 
-// TestPackages runs one script with each package that bodies may use: ours, embedded, and installed
-// from its folder and spoken to as any other adapter; the published ones; and all in one mesh.
+// TestPackages runs one script with each package that task bodies may use: ours when embedded, ours
+// when installed from its directory and driven like any other adapter, the published ones, and all
+// of them in one mesh.
 func TestPackages(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -52,7 +53,7 @@ func TestPackages(t *testing.T) {
 	})
 }
 
-// install makes a virtual environment with the package.
+// install creates a virtual environment with the package.
 func install(t *testing.T, what string) string {
 	t.Helper()
 	venv := filepath.Join(t.TempDir(), "venv")
@@ -69,7 +70,7 @@ func pip(venv string, args ...string) ([]byte, error) {
 	return exec.Command(venv+"/bin/python3", append([]string{"-m", "pip", "--disable-pip-version-check", "-q"}, args...)...).CombinedOutput()
 }
 
-// sameFiles compares the package in the folder with what was installed.
+// sameFiles compares the package's source directory with the installed files.
 func sameFiles(t *testing.T, source, venv string) {
 	t.Helper()
 	installed, _ := filepath.Glob(venv + "/lib/python3*/site-packages/coflux")
@@ -94,7 +95,7 @@ func sameFiles(t *testing.T, source, venv string) {
 	}
 }
 
-// runScript runs the script in a mesh with a node for each list of further flags.
+// runScript runs the script in a mesh with one node for each list of extra flags.
 func runScript(t *testing.T, nodes ...[]string) *mesh {
 	t.Helper()
 	m := newMesh(t)
@@ -117,8 +118,9 @@ func runScript(t *testing.T, nodes ...[]string) *mesh {
 	return m
 }
 
-// people answer or dismiss what is asked, as its title says, until the returned function is called.
-func (m *mesh) people(n *node) (stop func()) {
+// startResponder answers or dismisses prompts, according to their titles, until the returned
+// function is called.
+func (m *mesh) startResponder(n *node) (stop func()) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -143,7 +145,7 @@ func (m *mesh) people(n *node) (stop func()) {
 func (m *mesh) scriptPasses(n *node) {
 	m.t.Helper()
 	began := time.Now()
-	defer m.people(n)()
+	defer m.startResponder(n)()
 	o := exe(m.t, m.dir, []string{"COFLUX_HOST=" + n.host()}, 5*time.Minute, "coflux", "workflow.run", "script", "script")
 	if o.status != 0 {
 		m.t.Fatalf("%v: %s", n.args, o)
@@ -152,8 +154,8 @@ func (m *mesh) scriptPasses(n *node) {
 	var got, want map[string]any
 	result := document[struct{ Value struct{ Data, Key string } }](n, "runs", "result", run)
 	data := result.Value.Data
-	if result.Value.Key != "" { // a string in JSON, kept as a blob
-		if err := json.Unmarshal([]byte(n.said("", "blobs", "get", result.Value.Key)), &data); err != nil {
+	if result.Value.Key != "" { // a JSON string, stored as a blob
+		if err := json.Unmarshal([]byte(n.expectCLI("", "blobs", "get", result.Value.Key)), &data); err != nil {
 			m.t.Error(err)
 		}
 	}
@@ -167,14 +169,14 @@ func (m *mesh) scriptPasses(n *node) {
 	if err := json.Unmarshal(expected, &want); err != nil {
 		m.t.Fatal(err)
 	}
-	if text, _ := got["crash"].(string); strings.HasPrefix(text, "ExecutionCrashed: ") { // as Coflux 0.12 has it
+	if text, _ := got["crash"].(string); strings.HasPrefix(text, "ExecutionCrashed: ") { // as Coflux 0.12 reports it
 		got["crash"] = want["crash"]
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		m.t.Errorf("%v: %s", n.args, diff)
 	}
 	for _, line := range []string{`STDOUT +printed`, `STDOUT +twice`, `STDERR +to stderr`, `INFO +logged \[1, "two"\]`, `WARN +beside \{"blob": "[0-9a-f]+", "format": "bytes", "bytes": 5\} "?largelarge`, `STDERR +raw`} {
-		await(m.t, waitTimeout, func() string { // lines may come a moment after the result
+		await(m.t, waitTimeout, func() string { // lines may arrive shortly after the result
 			if o := n.cli("logs", run); !regexp.MustCompile(`(?m)` + line).MatchString(o.stdout) {
 				return "the log lacks " + line + ":\n" + o.String()
 			}

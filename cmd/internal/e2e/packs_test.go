@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// old makes runs that are packed, and others that need them.
-const old = `
+// oldRunsModule is a module with runs that get packed, and others that depend on them.
+const oldRunsModule = `
 import os
 
 import coflux as cf
@@ -50,7 +50,7 @@ def wait(execution):
     return cf.Execution(execution, "old", "make").result()
 `
 
-// packedRuns is how many runs the mesh has packed.
+// packedRuns returns the number of runs that the mesh has packed.
 func (m *mesh) packedRuns(n *node) int {
 	m.t.Helper()
 	doc, err := n.client.History(m.t.Context())
@@ -60,13 +60,13 @@ func (m *mesh) packedRuns(n *node) int {
 	return doc.Value.Workspaces[m.workspace].Runs
 }
 
-// TestPackedRuns has runs leave memory, and uses them in every way afterwards: through other nodes,
-// after the node that packed them was killed and the whole mesh started again.
+// TestPackedRuns evicts runs from memory and then uses them in every way: through other nodes,
+// after the node that packed them is killed, and after the whole mesh restarts.
 func TestPackedRuns(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("old.py", old)
+	m.write("old.py", oldRunsModule)
 	for range 3 {
 		m.add("--repo", "old", "--archive-after", "1s")
 	}
@@ -95,23 +95,23 @@ func TestPackedRuns(t *testing.T) {
 	packed(all)
 	before := map[string]string{}
 	for _, id := range ids {
-		before[id] = m.text(n, id)
+		before[id] = m.runDocumentText(n, id)
 	}
 
-	m.leader().killed()
+	m.leader().hardKill()
 	n = m.others(m.leader())[0]
 	for _, id := range ids {
-		if got := m.text(n, id); got != before[id] {
+		if got := m.runDocumentText(n, id); got != before[id] {
 			t.Errorf("run %s changed:\n%s\n%s", id, before[id], got)
 		}
 	}
-	n.said(`\[0, 9000\]`, "runs", "result", ids["0"])
-	n.said(`(?s)`+ids["3"]+`.*completed.*`+ids["0"], "runs", "list")
-	n.said(`"cancelled": false`, "runs", "cancel", ids["1"]+":1:1", "-o", "json")
+	n.expectCLI(`\[0, 9000\]`, "runs", "result", ids["0"])
+	n.expectCLI(`(?s)`+ids["3"]+`.*completed.*`+ids["0"], "runs", "list")
+	n.expectCLI(`"cancelled": false`, "runs", "cancel", ids["1"]+":1:1", "-o", "json")
 	if o := n.cli("runs", "inspect", "Rnone", "--no-wait"); o.status == 0 {
 		t.Errorf("a run that never was: %s", o)
 	}
-	for _, args := range [][]string{{"old/wait", `"` + ids["0"] + `:1:1"`}, {"old/make", "0"}} { // brings it back; is given what is kept
+	for _, args := range [][]string{{"old/wait", `"` + ids["0"] + `:1:1"`}, {"old/make", "0"}} { // the first reloads the run; the second gets the stored result
 		o := n.cli(append([]string{"submit", "-o", "json"}, args...)...)
 		if o.status != 0 {
 			t.Fatal(o)
@@ -125,13 +125,13 @@ func TestPackedRuns(t *testing.T) {
 			}
 		}
 	}
-	n.said(`:2:2`, "runs", "rerun", ids["2"]+":2", "--no-wait")
+	n.expectCLI(`:2:2`, "runs", "rerun", ids["2"]+":2", "--no-wait")
 	if got := strings.Count(m.read("old.jsonl"), "kept 0\n"); got != 1 {
 		t.Errorf("what is kept was computed %d times", got)
 	}
 
 	for _, n := range m.running() {
-		n.killed()
+		n.hardKill()
 	}
 	for _, n := range m.nodes {
 		n.start()
@@ -139,13 +139,13 @@ func TestPackedRuns(t *testing.T) {
 	m.ready()
 	packed(all + 2 + 1) // a workflow that was called again is a run of its own
 	for _, id := range []string{ids["0"], ids["1"], ids["3"]} {
-		if got := m.text(m.nodes[0], id); got != before[id] {
+		if got := m.runDocumentText(m.nodes[0], id); got != before[id] {
 			t.Errorf("run %s changed:\n%s\n%s", id, before[id], got)
 		}
 	}
 	n = m.nodes[1]
-	n.said(`changed`, "history", "set", "--keep-runs", "2")
-	n.said(`changed`, "history", "set", "-w", "nowhere", "--archive-after", "2s") // is of the mesh
+	n.expectCLI(`changed`, "history", "set", "--keep-runs", "2")
+	n.expectCLI(`changed`, "history", "set", "-w", "nowhere", "--archive-after", "2s") // a mesh-wide setting
 	for _, bad := range [][]string{{"--keep", "1h"}, {"--keep", "soon"}, {"-w", "nowhere", "--keep-runs", "5"}, {}, {"--mesh", "--workflow", "old/make", "--keep", "3d"}} {
 		if o := n.cli(append([]string{"history", "set"}, bad...)...); o.status == 0 || o.stderr == "" {
 			t.Errorf("history set %v: %s", bad, o)
@@ -155,7 +155,7 @@ func TestPackedRuns(t *testing.T) {
 	if o := n.cli("runs", "inspect", ids["0"], "--no-wait"); o.status == 0 || !strings.Contains(o.stderr, "was removed") {
 		t.Errorf("a run that was removed: %s", o)
 	}
-	n.said(`(?m)^default +2 +`, "history")
+	n.expectCLI(`(?m)^default +2 +`, "history")
 }
 
 func decode[T any](t *testing.T, text string) (v T) {
@@ -166,8 +166,8 @@ func decode[T any](t *testing.T, text string) (v T) {
 	return v
 }
 
-// text is a run's document.
-func (m *mesh) text(n *node, run string) string {
+// runDocumentText returns a run's document as a string.
+func (m *mesh) runDocumentText(n *node, run string) string {
 	m.t.Helper()
 	var text string
 	await(m.t, waitTimeout, func() string {

@@ -5,24 +5,24 @@ import (
 	"testing"
 )
 
-// with presses a key together with Ctrl.
-func (b *tab) with(key string) {
+// pressCtrl presses a key together with Ctrl.
+func (b *tab) pressCtrl(key string) {
 	b.t.Helper()
 	for _, kind := range []string{"rawKeyDown", "keyUp"} {
 		b.call("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": key, "modifiers": 2})
 	}
 }
 
-// search opens the search with Ctrl-K, types a text, and takes what is found first once it is
-// called so.
+// search opens the search with Ctrl-K, types text, and selects the top result once it is named
+// first.
 func (b *tab) search(text, first string) {
 	b.t.Helper()
-	b.with("k")
-	b.is("INPUT", `document.activeElement.tagName`)
+	b.pressCtrl("k")
+	b.awaitEval("INPUT", `document.activeElement.tagName`)
 	b.call("Input.insertText", map[string]any{"text": text})
-	b.is(first, `document.querySelector(".search [aria-selected=true] b")?.textContent`)
+	b.awaitEval(first, `document.querySelector(".search [aria-selected=true] b")?.textContent`)
 	b.press("Enter")
-	b.is("null", `String(document.querySelector(".search"))`)
+	b.awaitEval("null", `String(document.querySelector(".search"))`)
 }
 
 const shown = `
@@ -57,23 +57,23 @@ def herd():
     yield "gnu"
 `
 
-// previews looks at the files of a run, which are shown and do not run.
-func (b *tab) previews(run string) {
+// checkPreviews checks that the files of a run are displayed but not executed.
+func (b *tab) checkPreviews(run string) {
 	b.t.Helper()
 	b.eval(`location.hash = "#/run/` + run + `?tab=files"`)
-	b.is("40", `document.querySelector(".inspector .preview img")?.naturalWidth`) // bad.svg, as it is an image
+	b.awaitEval("40", `document.querySelector(".inspector .preview img")?.naturalWidth`) // bad.svg, as it is an image
 	choose := func(name string) {
 		b.eval(`[...document.querySelectorAll(".file")].find((file) => file.textContent.startsWith("` + name + `")).click()`)
 	}
 	choose("bad.html")
-	b.is("true", `document.querySelector(".inspector iframe[sandbox='']")?.src.endsWith("?page")`)
+	b.awaitEval("true", `document.querySelector(".inspector iframe[sandbox='']")?.src.endsWith("?page")`)
 	choose("animals.csv")
-	b.is("zebra", `document.querySelector(".inspector .preview td")?.textContent`)
-	b.is("undefined", `typeof top.bad`)
+	b.awaitEval("zebra", `document.querySelector(".inspector .preview td")?.textContent`)
+	b.awaitEval("undefined", `typeof top.bad`)
 }
 
-// TestEveryPage looks at all pages in all sizes and colours, and goes from one to the next with the
-// keyboard alone.
+// TestEveryPage checks all pages in all sizes and color schemes, and navigates between them with
+// the keyboard alone.
 func TestEveryPage(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -83,11 +83,11 @@ func TestEveryPage(t *testing.T) {
 	m.write("shown.py", shown)
 	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "shown")
 	m.ready()
-	run := n.said("^R", "submit", "flows/hello", `"Joe"`)
-	n.said("", "submit", "questions/order", `"Joe"`, "--no-wait")
+	run := n.expectCLI("^R", "submit", "flows/hello", `"Joe"`)
+	n.expectCLI("", "submit", "questions/order", `"Joe"`, "--no-wait")
 	tabs := document[struct{ RunID string }](n, "submit", "shown/shown", "--priority", "7", "--no-wait").RunID
 	herd := document[struct{ RunID string }](n, "submit", "shown/herd", "--no-wait").RunID
-	n.said("", "schedules", "create", "nightly", "flows/hello", `"Eve"`, "--cron", "0 3 * * *")
+	n.expectCLI("", "schedules", "create", "nightly", "flows/hello", `"Eve"`, "--cron", "0 3 * * *")
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("Run a workflow")
 	page.call("Runtime.enable", nil)
@@ -97,45 +97,45 @@ func TestEveryPage(t *testing.T) {
 		"run/" + herd: "1 item, ended", "run/" + herd + "?tab=streams": "Stream " + herd + ":1_0"}
 	for _, colours := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
-			page.look(width, 900, colours)
+			page.emulate(width, 900, colours)
 			for view, text := range views {
 				page.eval(`location.hash = "#/` + view + `"`)
 				page.shows(text)
-				page.is("true", `document.documentElement.scrollWidth <= innerWidth`)
-				page.is("true", `[...document.querySelectorAll(".row b, .flow b")].every((name) => name.parentElement.clientWidth >= 60)`)
+				page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
+				page.awaitEval("true", `[...document.querySelectorAll(".row b, .flow b")].every((name) => name.parentElement.clientWidth >= 60)`)
 			}
 		}
 	}
 
-	page.look(1400, 900, "light")
+	page.emulate(1400, 900, "light")
 	page.eval(`location.hash = "#/run/` + tabs + `?tab=graph"`)
-	page.is("2", `document.querySelectorAll(".graph svg > path").length`)
+	page.awaitEval("2", `document.querySelectorAll(".graph svg > path").length`)
 	page.eval(`location.hash = "#/run/` + tabs + `?tab=metrics"`)
-	page.is("true", `document.querySelector(".metrics canvas")?.width > 100`)
-	page.previews(tabs)
+	page.awaitEval("true", `document.querySelector(".metrics canvas")?.width > 100`)
+	page.checkPreviews(tabs)
 	page.eval(`location.hash = "#/questions"`)
 	page.shows("Is it a zebra?", "animals.csv", "bad.svg")
 
 	page.eval(`location.hash = "#/runs?q=Joe%20hello"`)
-	page.is("1", `document.querySelectorAll(".row").length`)
-	n.said("", "workspaces", "pause")
+	page.awaitEval("1", `document.querySelectorAll(".row").length`)
+	n.expectCLI("", "workspaces", "pause")
 	page.shows("The workspace default is paused")
 	page.eval(`document.querySelector("#notice button").click()`)
-	page.is("null", `String(document.querySelector("#notice"))`)
+	page.awaitEval("null", `String(document.querySelector("#notice"))`)
 
 	page.search("hell", "hello")
-	page.is("#/workflows/flows/hello", `location.hash`)
+	page.awaitEval("#/workflows/flows/hello", `location.hash`)
 	page.search("sched", "Schedules")
 	page.shows("nightly")
 	page.press("/")
-	page.is("Search", `document.activeElement.getAttribute("aria-label")`)
+	page.awaitEval("Search", `document.activeElement.getAttribute("aria-label")`)
 	page.press("Escape")
-	page.is("null", `String(document.querySelector(".search"))`)
+	page.awaitEval("null", `String(document.querySelector(".search"))`)
 	page.search(run+":1:1", run)
 	page.shows("Hello, Joe!")
 	page.search("run again", "Run again…")
-	page.is(`"Joe"`, `document.getElementById("argument-0")?.value`)
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	page.awaitEval(`"Joe"`, `document.getElementById("argument-0")?.value`)
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }

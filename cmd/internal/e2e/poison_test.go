@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// killer is a module whose import ends the nodes that the file beside it names. The process that
+// killer is a module whose import kills the nodes named in the file beside it. The process that
 // imports it is a child of the node's guard.
 const killer = `
 import os, pathlib, signal
@@ -27,8 +27,8 @@ def alive():
     return "VERSION"
 `
 
-// TestDeploymentThatEndsNodes deploys code that ends a node as it is imported: first the one that
-// tries it, then the next one that takes it over.
+// TestDeploymentThatEndsNodes deploys code that kills a node on import: first the node that tries
+// it, then the next one that adopts it.
 func TestDeploymentThatEndsNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -71,7 +71,7 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 		t.Errorf("the second try: %v", err)
 	}
 
-	if third.id < second.id { // nodes take new code over in the order of their ids
+	if third.id < second.id { // nodes adopt new code in ID order
 		second, third = third, second
 	}
 	out, err := deploy("three", second.name)
@@ -98,8 +98,8 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 	runs("four")
 }
 
-// TestKilledWhileTheyStart kills all nodes twice, the second time while they import deployed code
-// again. That says nothing against the code.
+// TestKilledWhileTheyStart kills all nodes twice, the second time while they reimport deployed
+// code. That must not count against the code.
 func TestKilledWhileTheyStart(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -119,7 +119,7 @@ func TestKilledWhileTheyStart(t *testing.T) {
 	for range 2 {
 		before, _ := os.ReadFile(imports)
 		for _, n := range m.nodes {
-			n.killed()
+			n.hardKill()
 		}
 		for _, n := range m.nodes {
 			n.start()

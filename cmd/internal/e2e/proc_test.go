@@ -15,15 +15,15 @@ import (
 // proc is a process that a test started.
 type proc struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
-	err  error         // how; read after done
+	done chan struct{} // closed when the process has exited
+	err  error         // the exit error; read after done
 }
 
-// launches are the processes to start.
+// launches carries the functions that start processes.
 var launches = make(chan func())
 
-// launcher starts processes from one thread for the life of the tests: the signal that a child gets
-// at its parent's death is tied to the thread that started it, and no node may outlive the tests.
+// launcher starts processes from one thread for the lifetime of the tests. The parent-death signal
+// is tied to the thread that started the child, and no node may outlive the tests.
 func launcher() {
 	runtime.LockOSThread()
 	for f := range launches {
@@ -31,14 +31,14 @@ func launcher() {
 	}
 }
 
-// launch starts a program in a group of its own with its output in a file.
+// launch starts a program in its own process group, with its output redirected to a file.
 func launch(t *testing.T, output, dir string, argv []string, more ...string) *proc {
 	t.Helper()
-	return launchApart(t, 0, output, dir, argv, more...)
+	return launchInNamespaces(t, 0, output, dir, argv, more...)
 }
 
-// launchApart starts it in new namespaces, which the flags of clone(2) name.
-func launchApart(t *testing.T, namespaces uintptr, output, dir string, argv []string, more ...string) *proc {
+// launchInNamespaces is like launch, but uses the new namespaces given as clone(2) flags.
+func launchInNamespaces(t *testing.T, namespaces uintptr, output, dir string, argv []string, more ...string) *proc {
 	t.Helper()
 	log, err := os.OpenFile(output, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -61,7 +61,7 @@ func launchApart(t *testing.T, namespaces uintptr, output, dir string, argv []st
 	return p
 }
 
-// environment is this process's without what would configure the programs.
+// environment returns this process's environment without the variables that configure the programs.
 func environment() (env []string) {
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "COFLUX_") {
@@ -93,14 +93,14 @@ func (p *proc) signal(t *testing.T, s syscall.Signal) {
 	}
 }
 
-// kill ends the process the hard way.
+// kill kills the process with SIGKILL.
 func (p *proc) kill(t *testing.T) {
 	t.Helper()
 	p.signal(t, syscall.SIGKILL)
 	<-p.done
 }
 
-// wait waits for the end and returns the exit status, -1 for a signal.
+// wait waits for the process to exit and returns its exit status, or -1 if a signal killed it.
 func (p *proc) wait(t *testing.T, timeout time.Duration) int {
 	t.Helper()
 	select {
@@ -112,7 +112,7 @@ func (p *proc) wait(t *testing.T, timeout time.Duration) int {
 	}
 }
 
-// output is what a program run to its end has said.
+// output is the result of a program that has exited.
 type output struct {
 	stdout, stderr string
 	status         int
@@ -123,7 +123,7 @@ func (o output) String() string {
 	return fmt.Sprintf("status %d after %s\nstdout: %s\nstderr: %s", o.status, o.took, o.stdout, o.stderr)
 }
 
-// exe runs a program to its end; one that hangs is killed and fails the test.
+// exe runs a program to completion. A program that hangs is killed and fails the test.
 func exe(t *testing.T, dir string, env []string, timeout time.Duration, program string, args ...string) output {
 	t.Helper()
 	var out, errs strings.Builder

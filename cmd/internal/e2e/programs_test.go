@@ -82,8 +82,8 @@ except LookupError as exc:
     print(exc)
 `
 
-// TestProgramsSurviveTheirNode: a program goes on with another node when the one that it was given
-// dies, and values and exceptions arrive as they do between tasks.
+// TestProgramsSurviveTheirNode checks that a program fails over to another node when its configured
+// node dies, and that values and exceptions arrive as they do between tasks.
 func TestProgramsSurviveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -116,8 +116,8 @@ func TestProgramsSurviveTheirNode(t *testing.T) {
 	if !lines.Scan() || len(strings.Fields(lines.Text())) != 2 {
 		t.Errorf("the program has submitted %q", lines.Text())
 	}
-	m.nodes[0].killed()
-	m.open("Joe")
+	m.nodes[0].hardKill()
+	m.openGate("Joe")
 	if _, err := stdin.Write([]byte("go on\n")); err != nil {
 		t.Error(err)
 	}

@@ -21,7 +21,7 @@ func TestReadYourWrites(t *testing.T) {
 		m.add()
 	}
 	m.ready()
-	for round := range 12 { // each node has each part several times, the leader too
+	for round := range 12 { // each node, including the leader, takes each role several times
 		at := func(k int) *client.Client { return m.nodes[(round+k*(1+round%2))%3].client }
 		if err := readsItsWrites(t.Context(), at, fmt.Sprintf("space/%d", round)); err != nil {
 			t.Fatalf("round %d: %v", round, err)
@@ -29,7 +29,7 @@ func TestReadYourWrites(t *testing.T) {
 	}
 }
 
-// readsItsWrites takes a workspace and a run of its through their life.
+// readsItsWrites takes a workspace and one of its runs through their life cycle.
 func readsItsWrites(ctx context.Context, at func(int) *client.Client, name string) error {
 	w, err := at(0).CreateWorkspace(ctx, name, "")
 	if err != nil {
@@ -86,7 +86,7 @@ func readsItsWrites(ctx context.Context, at func(int) *client.Client, name strin
 }
 
 // TestWorkerOfANewWorkspace creates a workspace through one node, attaches a worker to the second,
-// submits through the third and looks through the first, each at once: the workflows of a worker
+// submits through the third and reads through the first, without delays. The workflows of a worker
 // that is up can be submitted.
 func TestWorkerOfANewWorkspace(t *testing.T) {
 	t.Parallel()
@@ -97,7 +97,7 @@ func TestWorkerOfANewWorkspace(t *testing.T) {
 	}
 	m.ready()
 	n1, n2, n3 := m.nodes[0], m.nodes[1], m.nodes[2]
-	n1.said(`^Created workspace 'fresh'\.\n$`, "workspaces", "create", "fresh")
+	n1.expectCLI(`^Created workspace 'fresh'\.\n$`, "workspaces", "create", "fresh")
 	m.worker(n2.host(), "--workspace", "fresh")
 	await(t, waitTimeout, func() string {
 		if log, _ := os.ReadFile(filepath.Join(m.dir, "worker.log")); !strings.Contains(string(log), "worker is up") {
@@ -105,6 +105,6 @@ func TestWorkerOfANewWorkspace(t *testing.T) {
 		}
 		return ""
 	})
-	run := n3.said(`^R\w+\n$`, "submit", "-w", "fresh", "flows/parent", `"new"`, `""`)
-	n1.said(`^\["new", "new.1"\]\n$`, "runs", "result", "-w", "fresh", run)
+	run := n3.expectCLI(`^R\w+\n$`, "submit", "-w", "fresh", "flows/parent", `"new"`, `""`)
+	n1.expectCLI(`^\["new", "new.1"\]\n$`, "runs", "result", "-w", "fresh", run)
 }

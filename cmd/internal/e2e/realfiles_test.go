@@ -27,7 +27,7 @@ import (
 func startSSH(t *testing.T, sshd, keygen string) string {
 	t.Helper()
 	s := newRealServer(t)
-	s.prefix = nil // nobody has no shell to run rsync in
+	s.prefix = nil // the user nobody has no shell to run rsync in
 	account, err := user.Current()
 	s.must(err)
 	if os.Geteuid() == 0 {
@@ -119,7 +119,7 @@ const seaweedKey, seaweedSecret = "the-key-id", "the-secret-key"
 func startSeaweed(t *testing.T, weed string, buckets ...string) *minio.Client {
 	t.Helper()
 	s := newRealServer(t)
-	s.prefix = nil // nobody may be unable to reach the program
+	s.prefix = nil // the user nobody may be unable to access the program
 	identities := s.write("s3.json", fmt.Sprintf(`{"identities": [{"name": "test", "actions": ["Admin"],
 		"credentials": [{"accessKey": %q, "secretKey": %q}]}]}`, seaweedKey, seaweedSecret))
 	argv := []string{weed, "server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
@@ -222,12 +222,12 @@ def today(url: str):
 		}
 	}
 
-	n.said(`(?s)would start 1 run.*today\.csv`, "triggers", "test", "today")
+	n.expectCLI(`(?s)would start 1 run.*today\.csv`, "triggers", "test", "today")
 	if got := listings.Load(); got != 1 {
 		t.Errorf("a poll of s3://archived/*.csv took %d list requests, want 1", got)
 	}
-	n.said("", "triggers", "resume", "daily")
-	n.said("", "triggers", "resume", "balance")
+	n.expectCLI("", "triggers", "resume", "daily")
+	n.expectCLI("", "triggers", "resume", "balance")
 	runs := &runOutcomes{m: m}
 	runs.expect(`daily "daily/a.csv"`, `daily "daily/b.csv"`, `balance "s3://overwritten/balance.csv"`, `balance "s3://overwritten/balance.csv"`)
 	runs.expectNoMore("buckets/balance")

@@ -174,7 +174,7 @@ func TestGiteaWebhooks(t *testing.T) {
 		alerts.Store(string(notice), true)
 	}))
 	defer receiver.Close()
-	n.said("", "alerts", "create", "ops", "--on", "missed", "--to", receiver.URL)
+	n.expectCLI("", "alerts", "create", "ops", "--on", "missed", "--to", receiver.URL)
 
 	pages := map[string]string{}
 	for name, options := range map[string]string{
@@ -190,7 +190,7 @@ func TestGiteaWebhooks(t *testing.T) {
 		t.Helper()
 		await(t, waitTimeout, func() string {
 			if hook = document[client.Webhook](n, "webhooks", "inspect", name); !ok(hook) {
-				return fmt.Sprintf("%s lacks %s:\n%s", name, want, n.said("", "webhooks", "inspect", name))
+				return fmt.Sprintf("%s lacks %s:\n%s", name, want, n.expectCLI("", "webhooks", "inspect", name))
 			}
 			return ""
 		})
@@ -206,7 +206,7 @@ func TestGiteaWebhooks(t *testing.T) {
 	g.replay(pages["json-limited"])
 	for _, name := range []string{"json-default", "form-default", "json-preset", "form-preset"} {
 		first := inspect(name, "a run", ended)
-		n.said(regexp.QuoteMeta("issues: "+title), "runs", "result", *first.RunID)
+		n.expectCLI(regexp.QuoteMeta("issues: "+title), "runs", "result", *first.RunID)
 		g.replay(pages[name]) // which has a new delivery id
 		inspect(name, "a second run", func(h client.Webhook) bool { return *h.RunID != *first.RunID })
 	}
@@ -214,7 +214,7 @@ func TestGiteaWebhooks(t *testing.T) {
 	failed := *inspect("form-by-issue", "a run", ended).RunID
 	g.replay(pages["form-by-issue"])
 	inspect("form-by-issue", "a repeat", func(h client.Webhook) bool { return h.RepeatedAt != nil })
-	n.said("Last repeat.* no new run; first run "+failed+", failed", "webhooks", "inspect", "form-by-issue")
+	n.expectCLI("Last repeat.* no new run; first run "+failed+", failed", "webhooks", "inspect", "form-by-issue")
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(g.request("GET", pages["form-by-issue"], ""), "the run of the first delivery failed") {
 			return "Gitea's list of deliveries does not show the failure"

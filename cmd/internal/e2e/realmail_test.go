@@ -120,5 +120,5 @@ def count(mails: list[Mail]):
 	})
 	runs.expect(booked("before"), booked("after"))
 	runs.expectNoMore("office/book")
-	m.nodes[0].said(`new_mail\(invoices, INBOX\)`, "triggers")
+	m.nodes[0].expectCLI(`new_mail\(invoices, INBOX\)`, "triggers")
 }

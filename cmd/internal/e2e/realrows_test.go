@@ -109,7 +109,7 @@ def count(events: list[dict]):
 	})
 	runs.expect(`confirm "thanks, Late"`, `confirm "thanks, Cy"`, "count 1", "count failed: .*1 row of events with id <= 1501 appeared.*")
 	runs.expectNoMore("shop/confirm")
-	n.said(`new_rows\(orders\)`, "triggers")
+	n.expectCLI(`new_rows\(orders\)`, "triggers")
 
 	// With name=, a renamed workflow continues where the old one was.
 	m.killBetweenPolls(func() {

@@ -171,7 +171,7 @@ func (m *mesh) killDuringPoll(change func()) {
 func (m *mesh) killBetweenPolls(change func()) {
 	m.t.Helper()
 	for _, n := range m.nodes {
-		n.killed()
+		n.hardKill()
 	}
 	change()
 	for _, n := range m.nodes {

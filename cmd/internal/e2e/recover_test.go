@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// TestRecover loses two of three nodes for good. The third one holds everything and begins a
-// successor, which starts nothing before a person says so; a new machine and an old one join it.
+// TestRecover permanently loses two of three nodes. The third has all the data and creates a
+// successor mesh, which starts nothing until an operator resumes it. A new machine and an old one
+// join it.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -25,7 +26,7 @@ func TestRecover(t *testing.T) {
 		m.value(m.nodes[0], run)
 	}
 	held := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
-	m.begun("held")
+	m.awaitStart("held")
 	survivor := m.leader()
 	lost := m.others(survivor)
 	node := func(args ...string) output {
@@ -34,15 +35,15 @@ func TestRecover(t *testing.T) {
 	if o := node(survivor.dir); o.status != 1 || !strings.Contains(o.stderr, "in use by another process") {
 		t.Error(o)
 	}
-	survivor.killed()
+	survivor.hardKill()
 	if o := node(survivor.dir, "--apply"); o.status != 1 || !strings.Contains(o.stderr, "still answers, so nothing was changed") {
 		t.Error(o)
 	}
 	for _, n := range lost {
-		n.killed()
+		n.hardKill()
 	}
 
-	// What is left can be read, saved and inspected without a mesh.
+	// The surviving data can be read, backed up and inspected without a mesh.
 	survivor.start()
 	await(t, waitTimeout, func() string {
 		o := survivor.cli("runs", "list")
@@ -51,8 +52,8 @@ func TestRecover(t *testing.T) {
 		}
 		return ""
 	})
-	survivor.killed()
-	survivor.said(`(?s)^Saved .*Runs: 6`, "backup", "save", filepath.Join(t.TempDir(), "last.backup"), "--data-dir", survivor.dir)
+	survivor.hardKill()
+	survivor.expectCLI(`(?s)^Saved .*Runs: 6`, "backup", "save", filepath.Join(t.TempDir(), "last.backup"), "--data-dir", survivor.dir)
 	if o := node(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Holds:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
 		t.Error(o)
 	}
@@ -74,13 +75,13 @@ func TestRecover(t *testing.T) {
 			t.Errorf("run %s gives %s, want %s", run, got, value)
 		}
 	}
-	m.open("held")
+	m.openGate("held")
 	after := m.submit(survivor, "single", "after", "")
-	time.Sleep(time.Second) // long enough for a start that must not come
-	if queue := survivor.said("", "queue", "--no-watch"); strings.Count(queue, "until 'coflux resume'") != 2 {
+	time.Sleep(time.Second) // long enough to detect an unwanted start
+	if queue := survivor.expectCLI("", "queue", "--no-watch"); strings.Count(queue, "until 'coflux resume'") != 2 {
 		t.Errorf("the queue is\n%s", queue)
 	}
-	survivor.said("^Resumed", "resume")
+	survivor.expectCLI("^Resumed", "resume")
 	for run, value := range map[string]string{after: `"after"`, held: `"held"`} {
 		if got := compact(m.value(survivor, run)); got != value {
 			t.Errorf("run %s gives %s, want %s", run, got, value)

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// recurrences counts its starts in the effects and gives nothing until the third.
+// recurrences is a module that counts its starts in the effects, and returns nothing until the
+// third.
 const recurrences = `
 import json, os
 import flows
@@ -31,8 +32,8 @@ def polls(token):
     return until_third(token)
 `
 
-// TestRecurrence has a task run again until it gives something; its caller sees that alone. A run
-// recurs until it is cancelled.
+// TestRecurrence checks that a task recurs until it returns a value, which is all that its caller
+// sees, and that a run recurs until it is cancelled.
 func TestRecurrence(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -56,12 +57,12 @@ func TestRecurrence(t *testing.T) {
 		}
 		return ""
 	})
-	n.said(`^Execution cancelled\.\n$`, "runs", "cancel", run+":1:1")
+	n.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run+":1:1")
 	if o := n.cli("runs", "result", run); o.status != 1 || o.stdout != "Cancelled\n" {
 		t.Errorf("runs result: %s", o)
 	}
 	before, _ := m.counts()
-	n.said(`^R\w+\n$`, "submit", "flows/nap", `"n"`, "0.5")
+	n.expectCLI(`^R\w+\n$`, "submit", "flows/nap", `"n"`, "0.5")
 	if after, _ := m.counts(); after["v"] > before["v"]+1 {
 		t.Errorf("it goes on after it was cancelled: %d starts, then %d", before["v"], after["v"])
 	}

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// TestRefusals starts nodes that cannot work: each says why in a sentence, with the right exit
-// status, and never hangs.
+// TestRefusals starts nodes that cannot work. Each reports the reason in one sentence, exits with
+// the right status, and never hangs.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -70,8 +70,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestCopiedDataDirectory starts a second node on a copy of a living node's directory: it must not
-// take part.
+// TestCopiedDataDirectory starts a second node on a copy of a running node's directory. It must not
+// take part in the mesh.
 func TestCopiedDataDirectory(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -79,7 +79,7 @@ func TestCopiedDataDirectory(t *testing.T) {
 	victim := m.others(m.leader())[0]
 	run := m.submit(victim, "single", "before", "")
 	m.value(victim, run)
-	victim.stopped()
+	victim.gracefulStop()
 	copied := filepath.Join(m.dir, "copy")
 	if out, err := exec.Command("cp", "-a", victim.dir, copied).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -101,8 +101,8 @@ func TestCopiedDataDirectory(t *testing.T) {
 	m.verify(true)
 }
 
-// TestJoinDeadAddress joins a node that is not there: the node says so and waits for it, answers
-// meanwhile, and stops when it is told to.
+// TestJoinDeadAddress joins a node that does not exist. The joining node reports that and waits,
+// responds to requests in the meantime, and stops when asked to.
 func TestJoinDeadAddress(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// removed is the exit status of a node that was removed from its mesh.
-const removed = 31
+// removedExitStatus is the exit status of a node that was removed from its mesh.
+const removedExitStatus = 31
 
-// TestRemovedNodeStaysOff starts a node again that was removed, as a service manager and as a
-// container's runtime do. The first one looks at the exit status. The second one does not, so there
-// the process stays.
+// TestRemovedNodeStaysOff restarts a removed node, as a service manager and a container runtime do.
+// A service manager checks the exit status. A container runtime does not, so there the process
+// keeps running.
 func TestRemovedNodeStaysOff(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -24,7 +24,7 @@ func TestRemovedNodeStaysOff(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	for range 2 {
-		if status := n.wait(t, waitTimeout); status != removed || !strings.Contains(n.tail(1), says) {
+		if status := n.wait(t, waitTimeout); status != removedExitStatus || !strings.Contains(n.tail(1), says) {
 			t.Fatalf("it ended with status %d:\n%s", status, n.tail(3))
 		}
 		n.start()
@@ -33,7 +33,7 @@ func TestRemovedNodeStaysOff(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root may make the first process of a container")
 	}
-	n.proc = launchApart(t, syscall.CLONE_NEWPID, n.log, m.dir, append([]string{n.program}, n.args...))
+	n.proc = launchInNamespaces(t, syscall.CLONE_NEWPID, n.log, m.dir, append([]string{n.program}, n.args...))
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.tail(1), "until it is stopped") {
 			return "it says that it waits: " + n.tail(3)
@@ -41,7 +41,7 @@ func TestRemovedNodeStaysOff(t *testing.T) {
 		return ""
 	})
 	n.signal(t, syscall.SIGTERM)
-	if status := n.wait(t, 10*time.Second); status != removed {
+	if status := n.wait(t, 10*time.Second); status != removedExitStatus {
 		t.Errorf("it ended with status %d:\n%s", status, n.tail(3))
 	}
 }

@@ -20,7 +20,7 @@ def report():
     return total("007", {"a": [1, 83]}, 0)
 `
 
-// TestRepairOnThePage repairs a step in a low window, with a slip first.
+// TestRepairOnThePage repairs a step in a short browser window, with a mistake on the first try.
 func TestRepairOnThePage(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -32,40 +32,40 @@ func TestRepairOnThePage(t *testing.T) {
 	run := document[struct{ RunID string }](n, "submit", "sums/report", "--no-wait").RunID
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.call("Runtime.enable", nil)
-	page.look(1400, 600, "light")
+	page.emulate(1400, 600, "light")
 	page.shows("ZeroDivisionError", "Retry")
 	page.eval(`document.querySelector("[role=tree]").focus()`)
 	page.press("Home", "j")
 	click := func(label string) {
 		t.Helper()
 		button := fmt.Sprintf(`[...document.querySelectorAll("button")].find((b) => b.textContent === %q && !b.disabled)`, label)
-		page.is("true", "!!"+button)
+		page.awaitEval("true", "!!"+button)
 		page.eval(button + ".click()")
 	}
 	enter := func(field, text string) {
 		t.Helper()
 		input := fmt.Sprintf(`document.getElementById("repair-%s")`, field)
-		page.is("true", "!!"+input)
+		page.awaitEval("true", "!!"+input)
 		page.eval(fmt.Sprintf(`%s.value = %q; %[1]s.dispatchEvent(new Event("input"))`, input, text))
 	}
 	page.shows("step 2")
 	click("Hand in the result…")
-	page.is("repair-result", `document.activeElement.id`)
-	page.is("true", `document.querySelector(".repair .primary").getBoundingClientRect().bottom <= innerHeight`)
+	page.awaitEval("repair-result", `document.activeElement.id`)
+	page.awaitEval("true", `document.querySelector(".repair .primary").getBoundingClientRect().bottom <= innerHeight`)
 	enter("result", "{'a': 1}")
 	click("Hand it in")
 	page.shows("The result is not JSON. Texts and keys need double quotes")
 	click("Other arguments…")
-	page.is(`007|{"a": [1, 83]}|0|`, `[...document.querySelectorAll(".repair input")].map((i) => i.value).join("|")`)
+	page.awaitEval(`007|{"a": [1, 83]}|0|`, `[...document.querySelectorAll(".repair input")].map((i) => i.value).join("|")`)
 	enter("3", "abc")
 	click("Run the step")
 	page.shows("TypeError", "Arguments changed from 0")
-	page.is("true", `document.body.textContent.includes("Failed after") && !document.querySelector(".repair")`)
+	page.awaitEval("true", `document.body.textContent.includes("Failed after") && !document.querySelector(".repair")`)
 	click("Other arguments…")
 	enter("3", "2")
 	click("Run the step")
 	page.shows("Completed in")
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }

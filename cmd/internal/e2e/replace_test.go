@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// coflux runs a command of the command line through a node.
+// coflux runs a CLI command against a node.
 func (m *mesh) coflux(n *node, args ...string) (stdout string, err error) {
 	cmd := exec.CommandContext(m.t.Context(), filepath.Join(bin, "coflux"), append([]string{"--host", n.host()}, args...)...)
 	cmd.Env = environment()
@@ -28,9 +28,9 @@ func (m *mesh) coflux(n *node, args ...string) (stdout string, err error) {
 	return string(out), err
 }
 
-// TestReplaceAllMachines replaces three machines by three others, one after the other as fast as
-// 'coflux nodes remove' answers, while clients submit: the first and the last are alive, the second
-// is dead. No acknowledged run is lost.
+// TestReplaceAllMachines replaces three machines with three others, one at a time and as fast as
+// 'coflux nodes remove' returns, while clients submit. The first and the last are alive, and the
+// second is dead. No acknowledged run is lost.
 func TestReplaceAllMachines(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -48,7 +48,7 @@ func TestReplaceAllMachines(t *testing.T) {
 				through := slices.Concat(nodes[first:], nodes[:first])
 				mu.Unlock()
 				short, stop := context.WithTimeout(t.Context(), waitTimeout)
-				if _, err := m.trigger(short, through, "single", fmt.Sprintf("r%d.%d", c, k), ""); err != nil {
+				if _, err := m.submitWithFailover(short, through, "single", fmt.Sprintf("r%d.%d", c, k), ""); err != nil {
 					t.Error(err)
 				}
 				stop()
@@ -71,14 +71,14 @@ func TestReplaceAllMachines(t *testing.T) {
 		nodes = append(slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n == old }), fresh)
 		mu.Unlock()
 		if i == 1 {
-			old.killed()
+			old.hardKill()
 		}
 		out, err := m.coflux(fresh, "nodes", "remove", old.name)
 		if err != nil || !strings.Contains(out, "Removed node '"+old.name+"'") {
 			t.Fatal(out, err)
 		}
 		if i != 1 {
-			if status := old.wait(t, waitTimeout); status != removed || !strings.Contains(old.tail(3), "was removed from its mesh") {
+			if status := old.wait(t, waitTimeout); status != removedExitStatus || !strings.Contains(old.tail(3), "was removed from its mesh") {
 				t.Fatalf("%s ended with status %d:\n%s", old.name, status, old.tail(3))
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// TestRestartOfAll ends all three nodes, as an operator does and then without warning: the history
-// is there, and new runs work.
+// TestRestartOfAll stops all three nodes, first gracefully and then by killing them. The history is
+// preserved, and new runs work.
 func TestRestartOfAll(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -27,7 +27,7 @@ func TestRestartOfAll(t *testing.T) {
 	}
 	more("first")
 	m.settle(waitTimeout)
-	for round, end := range []func(*node){(*node).stopped, (*node).killed} {
+	for round, end := range []func(*node){(*node).gracefulStop, (*node).hardKill} {
 		var wg sync.WaitGroup
 		for _, n := range m.nodes {
 			wg.Go(func() { end(n) })
@@ -50,48 +50,48 @@ func TestRestartOfAll(t *testing.T) {
 	m.verify(true)
 }
 
-// TestRestartLosesWhatRan kills all three nodes while a body runs: it is given up, and everything
-// else goes on.
+// TestRestartLosesWhatRan kills all three nodes while a task body is running. Its execution is
+// abandoned, and everything else continues.
 func TestRestartLosesWhatRan(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	run := m.submit(m.nodes[0], "single", "lost", "never")
-	body := m.begun("lost")
+	body := m.awaitStart("lost")
 	for _, n := range m.nodes {
-		n.killed()
+		n.hardKill()
 	}
 	for _, n := range m.nodes {
 		n.start()
 	}
 	m.ready()
 	m.value(m.nodes[1], m.submit(m.nodes[1], "single", "new", ""))
-	m.abandoned(m.nodes[2], run, abandonAfter+late)
+	m.awaitAbandoned(m.nodes[2], run, abandonAfter+abandonSlack)
 	if alive(body.PID) {
 		t.Error("the body is alive although it was given up (I6)")
 	}
 	m.verify(false)
 }
 
-// TestRollingRestart stops and starts one node after the other, as an operator does, while clients
-// submit without a pause: no submission fails, no body is lost or runs twice.
+// TestRollingRestart gracefully restarts one node at a time while clients submit continuously. No
+// submission fails, and no task body is lost or runs twice.
 func TestRollingRestart(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	stop := m.submitting("r")
+	stop := m.startSubmitting("r")
 	var wg sync.WaitGroup
 	for round := range 3 {
 		for _, n := range m.nodes {
 			rest := m.others(n)
-			for k := range 8 { // what is decided just when the node begins to stop
+			for k := range 8 { // decisions made just as the node starts to stop
 				wg.Go(func() {
-					if _, err := m.trigger(t.Context(), rest, "single", fmt.Sprintf("b%d.%s.%d", round, n.name, k), ""); err != nil {
+					if _, err := m.submitWithFailover(t.Context(), rest, "single", fmt.Sprintf("b%d.%s.%d", round, n.name, k), ""); err != nil {
 						t.Error(err)
 					}
 				})
 			}
-			n.stopped()
+			n.gracefulStop()
 			n.start()
 			m.ready()
 		}
@@ -102,9 +102,9 @@ func TestRollingRestart(t *testing.T) {
 	m.verify(true)
 }
 
-// submitting has three clients submit through all nodes without a pause. stop ends that and tells
-// how many submissions there were.
-func (m *mesh) submitting(prefix string) (stop func() int64) {
+// startSubmitting starts three clients that submit continuously through all nodes. The returned
+// function stops them and returns the number of submissions.
+func (m *mesh) startSubmitting(prefix string) (stop func() int64) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var wg sync.WaitGroup
 	var count atomic.Int64
@@ -114,7 +114,7 @@ func (m *mesh) submitting(prefix string) (stop func() int64) {
 				first := (c + k) % 3
 				nodes := slices.Concat(m.nodes[first:], m.nodes[:first])
 				short, stop := context.WithTimeout(m.t.Context(), waitTimeout)
-				if _, err := m.trigger(short, nodes, "single", fmt.Sprintf("%s%d.%d", prefix, c, k), ""); err != nil {
+				if _, err := m.submitWithFailover(short, nodes, "single", fmt.Sprintf("%s%d.%d", prefix, c, k), ""); err != nil {
 					m.t.Error(err)
 				}
 				stop()
@@ -131,18 +131,18 @@ func (m *mesh) submitting(prefix string) (stop func() int64) {
 		wg.Wait()
 		return count.Load()
 	}
-	m.t.Cleanup(func() { stop() }) // where the test gives up before
+	m.t.Cleanup(func() { stop() }) // in case the test fails early
 	return stop
 }
 
-// TestStopWhileStarting tells a node to stop at every moment of its start: it ends, cleanly, and
+// TestStopWhileStarting signals a node to stop at every stage of its startup. It must exit cleanly,
 // never with a stack trace.
 func TestStopWhileStarting(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	n := m.nodes[2]
-	n.killed()
+	n.hardKill()
 	for i := range 40 {
 		n.start()
 		select {
@@ -150,7 +150,7 @@ func TestStopWhileStarting(t *testing.T) {
 		case <-t.Context().Done():
 		}
 		n.signal(t, syscall.SIGTERM)
-		// Before the program listens to signals one ends it like any other: status -1.
+		// A signal that arrives before the handler is installed kills the process, with status -1.
 		if status := n.wait(t, 30*time.Second); status > 0 {
 			t.Errorf("told to stop after %d ms it ended with status %d:\n%s", 20*i, status, n.tail(15))
 			return

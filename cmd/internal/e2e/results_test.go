@@ -19,8 +19,8 @@ def letter():
     return "# Month end\n\nAll **fine** <img src=x onerror='top.bad = 1'>"
 `
 
-// TestResultsAreShownAsWhatTheyAre: a list of records is a table, and a text with a heading is
-// Markdown, in which nothing can run.
+// TestResultsAreShownAsWhatTheyAre checks that a list of records is shown as a table, and a string
+// with a heading as Markdown in which nothing can execute.
 func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -29,15 +29,15 @@ func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
 	m.write("results.py", results)
 	n := m.add("--repo", "results")
 	m.ready()
-	table, letter := n.said("^R", "submit", "results/customers"), n.said("^R", "submit", "results/letter")
+	table, letter := n.expectCLI("^R", "submit", "results/customers"), n.expectCLI("^R", "submit", "results/letter")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+table)
 	page.shows("customer 199", "200 of 300 rows")
-	page.is("0.3", `document.querySelectorAll(".answer td.number")[3]?.textContent`)
+	page.awaitEval("0.3", `document.querySelectorAll(".answer td.number")[3]?.textContent`)
 	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Show it as Python writes it").click()`)
 	page.shows(`"customer 299"`)
 	page.eval(`location.hash = "#/run/` + letter + `"`)
-	page.is("fine", `document.querySelector(".answer .markdown b")?.textContent`)
-	page.is("undefined", `typeof top.bad`)
+	page.awaitEval("fine", `document.querySelector(".answer .markdown b")?.textContent`)
+	page.awaitEval("undefined", `typeof top.bad`)
 }
 
 const needy = `
@@ -54,7 +54,8 @@ def total():
     return rate("USD")
 `
 
-// TestAFailureNamesItsStep as commands take it. A missing secret is not called an internal error.
+// TestAFailureNamesItsStep checks that a failure names its step in the form that commands accept. A
+// missing secret is not reported as an internal error.
 func TestAFailureNamesItsStep(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -71,8 +72,8 @@ func TestAFailureNamesItsStep(t *testing.T) {
 	}
 }
 
-// TestThePageSaysWhatRuns: a command is called like its schedule, and the form says if a run gets
-// older code.
+// TestThePageSaysWhatRuns checks that a command is named after its schedule, and that the form
+// shows when a run gets older code.
 func TestThePageSaysWhatRuns(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -81,14 +82,14 @@ func TestThePageSaysWhatRuns(t *testing.T) {
 	m.write("results.py", results)
 	n := m.add("--repo", "results", "--repo", "coflux.shell")
 	m.ready()
-	n.said("", "schedules", "create", "tidy-up", "coflux.shell/run", "echo no room >&2; exit 3", "--cron", "@yearly")
-	n.said("", "schedules", "run", "tidy-up")
+	n.expectCLI("", "schedules", "create", "tidy-up", "coflux.shell/run", "echo no room >&2; exit 3", "--cron", "@yearly")
+	n.expectCLI("", "schedules", "run", "tidy-up")
 	page := openTab(t, "http://"+n.host()+"/#/runs")
 	page.shows("no room (exit status 3)")
-	page.is("tidy-up", `document.querySelector(".what b")?.textContent`)
+	page.awaitEval("tidy-up", `document.querySelector(".what b")?.textContent`)
 	m.write("results.py", results+"# changed\n")
 	page.eval(`location.hash = "#/workflows/results/letter"`)
-	page.is("true", `document.querySelector("form button.primary")?.disabled === false`)
+	page.awaitEval("true", `document.querySelector("form button.primary")?.disabled === false`)
 	page.eval(`document.querySelector("form button.primary").click()`)
 	page.shows("Month end", "results.py has changed since the node n1 was started")
 }
@@ -108,7 +109,7 @@ def crawl():
     return [page.result() for page in pages]
 `
 
-// TestAllFailedStepsAtOnce runs the steps of a run again that have failed in the same way.
+// TestAllFailedStepsAtOnce reruns the steps of a run that have failed in the same way.
 func TestAllFailedStepsAtOnce(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -12,13 +12,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// submitRetried starts a run that is tried so many times more when it fails.
+// submitRetried starts a run that is retried up to the given number of times.
 func (m *mesh) submitRetried(n *node, times int, target, token string, more ...any) (run string) {
 	m.t.Helper()
 	return m.submitTimed(n, times, 0, target, token, more...)
 }
 
-// submitTimed starts a run each of whose attempts may take so many milliseconds, 0 = any time.
+// submitTimed starts a run with a timeout per attempt, in milliseconds. 0 means no timeout.
 func (m *mesh) submitTimed(n *node, times, timeout int, target, token string, more ...any) (run string) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
@@ -35,8 +35,8 @@ func (m *mesh) submitTimed(n *node, times, timeout int, target, token string, mo
 	return got.RunID
 }
 
-// TestRetries has a body that fails twice, and the node killed that executes one: both runs end
-// with a value.
+// TestRetries runs a task body that fails twice, and kills the node that executes another. Both
+// runs end with a value.
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -66,19 +66,19 @@ func TestRetries(t *testing.T) {
 	if o.status != 1 || !strings.Contains(o.stderr, "ValueError: not yet") {
 		t.Errorf("two failures with one retry: %s", o)
 	}
-	m.timesOut(leader)
+	m.checkAttemptsTimeOut(leader)
 	m.retries["w"] = 2
 	if got := m.value(leader, m.submit(leader, "steady", "w", 2)); got != `"w"` {
 		t.Errorf("the call that failed twice gave %s", got)
 	}
-	m.nodeDiesAndIsTriedAgain()
+	m.checkRetryAfterNodeLoss()
 	m.settle(waitTimeout)
 	m.verify(false)
 }
 
-// timesOut has each attempt of a body take too long: both end as timeouts, with their own time
-// each, and are gone.
-func (m *mesh) timesOut(n *node) {
+// checkAttemptsTimeOut makes both attempts of a task body take too long. Each must end as a timeout
+// after its own time limit, and its process must be gone.
+func (m *mesh) checkAttemptsTimeOut(n *node) {
 	m.t.Helper()
 	run := m.submitTimed(n, 1, 1500, "nap", "z", 600)
 	r, err := m.result(n, run, waitTimeout)
@@ -104,21 +104,21 @@ func (m *mesh) timesOut(n *node) {
 	}
 }
 
-// nodeDiesAndIsTriedAgain kills the node that executes: the run completes on another one.
-func (m *mesh) nodeDiesAndIsTriedAgain() {
+// checkRetryAfterNodeLoss kills the executing node. The run must complete on another one.
+func (m *mesh) checkRetryAfterNodeLoss() {
 	m.t.Helper()
 	leader := m.leader()
 	for i := range 50 {
 		token := "k" + strconv.Itoa(i)
 		run := m.submitRetried(leader, 1, "single", token, token)
-		on := m.where(m.begun(token))
+		on := m.nodeOfEffect(m.awaitStart(token))
 		if on == leader {
-			m.open(token)
+			m.openGate(token)
 			m.value(leader, run)
 			continue
 		}
 		began := time.Now()
-		on.killed()
+		on.hardKill()
 		var second effect
 		await(m.t, waitTimeout, func() string {
 			for _, e := range m.effects() {
@@ -130,10 +130,10 @@ func (m *mesh) nodeDiesAndIsTriedAgain() {
 			return "there is no second attempt"
 		})
 		m.t.Logf("tried again %s after kill -9 of the executing node", time.Since(began).Round(time.Millisecond))
-		if m.where(second) == on {
+		if m.nodeOfEffect(second) == on {
 			m.t.Errorf("the second attempt runs on the dead node")
 		}
-		m.open(token)
+		m.openGate(token)
 		if got := m.value(leader, run); got != `"`+token+`"` {
 			m.t.Errorf("the run whose node died gave %s", got)
 		}

@@ -31,15 +31,15 @@ def wide(n: int, broken: bool = False):
     return sum(part.map(range(n), [broken] * n))
 `
 
-// look sets the size of the page and its colours.
-func (b *tab) look(width, height int, colours string) {
+// emulate sets the viewport size and the color scheme.
+func (b *tab) emulate(width, height int, colours string) {
 	b.t.Helper()
 	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 700})
 	b.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": colours}}})
 }
 
-// picture returns the page as PNG.
-func (b *tab) picture() []byte {
+// screenshot returns the page as a PNG image.
+func (b *tab) screenshot() []byte {
 	b.t.Helper()
 	var answer struct{ Data string }
 	if err := json.Unmarshal(b.call("Page.captureScreenshot", map[string]any{"format": "png"}), &answer); err != nil {
@@ -62,8 +62,8 @@ func (b *tab) press(keys ...string) {
 	}
 }
 
-// is waits until an expression yields a text.
-func (b *tab) is(want, expression string) {
+// awaitEval waits until an expression evaluates to want.
+func (b *tab) awaitEval(want, expression string) {
 	b.t.Helper()
 	await(b.t, waitTimeout, func() string {
 		if got := b.eval(expression); got != want {
@@ -73,8 +73,8 @@ func (b *tab) is(want, expression string) {
 	})
 }
 
-// TestRunPage looks at a failed run in all sizes and colours, walks through it with the keyboard,
-// and loses the node meanwhile.
+// TestRunPage checks a failed run in all sizes and color schemes, navigates it with the keyboard,
+// and loses the node in the meantime.
 func TestRunPage(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -88,45 +88,45 @@ func TestRunPage(t *testing.T) {
 	page.call("Runtime.enable", nil)
 	for _, colours := range []string{"light", "dark"} {
 		for _, width := range []int{1400, 390} {
-			page.look(width, 900, colours)
+			page.emulate(width, 900, colours)
 			page.call("Page.reload", nil)
 			page.shows("ValueError: part ", "The same error in", "wide.py:", `raise ValueError(f"part {i} is bad")`, "× 12", "Retry")
-			page.is("true", `document.documentElement.scrollWidth <= innerWidth`)
+			page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
 		}
 	}
-	page.look(1400, 900, "light")
+	page.emulate(1400, 900, "light")
 
 	page.eval(`document.querySelector("[role=tree]").focus()`)
 	chosen := `document.querySelector("[role=treeitem][aria-selected=true] .name")?.textContent`
 	page.press("Home")
-	page.is("wide", chosen)
+	page.awaitEval("wide", chosen)
 	page.press("j")
-	page.is("part", chosen)
+	page.awaitEval("part", chosen)
 	page.press("ArrowRight")
-	page.is("14", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
-	page.is("1, true", `[...document.querySelectorAll("[role=treeitem] .note")].find((note) => note.textContent.startsWith("1,"))?.textContent`)
+	page.awaitEval("14", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
+	page.awaitEval("1, true", `[...document.querySelectorAll("[role=treeitem] .note")].find((note) => note.textContent.startsWith("1,"))?.textContent`)
 	page.press("ArrowDown", "ArrowDown")
 	page.shows("step 3", "Run this step again")
 	page.press("ArrowLeft", "ArrowLeft")
-	page.is("2", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
+	page.awaitEval("2", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
 
-	n.killed()
+	n.hardKill()
 	page.shows("This node does not answer", "The same error in")
 	n.start()
 	m.ready()
-	page.is("null", `String(document.getElementById("notice"))`)
+	page.awaitEval("null", `String(document.getElementById("notice"))`)
 	page.eval(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Retry").click()`)
 	page.shows(", again ")
-	page.is("false", `document.querySelector(".facts").textContent.includes("undefined")`)
+	page.awaitEval("false", `document.querySelector(".facts").textContent.includes("undefined")`)
 	page.press("Home")
 	page.shows("#2")
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }
 
-// worked is for how many seconds the page's scripts and layout have worked.
-func (b *tab) worked() (seconds float64) {
+// busySeconds returns the time that the page has spent on scripts and layout.
+func (b *tab) busySeconds() (seconds float64) {
 	b.t.Helper()
 	var answer struct {
 		Metrics []struct {
@@ -145,8 +145,8 @@ func (b *tab) worked() (seconds float64) {
 	return seconds
 }
 
-// TestPageStaysFluid watches a run of 2,001 steps with a row for each, of which the page draws only
-// those in sight. With -v it says how much of the time the page works.
+// TestPageStaysFluid watches a run of 2,001 steps with a row for each, of which the web UI renders
+// only the visible ones. With -v it logs the share of time that the page is busy.
 func TestPageStaysFluid(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -160,14 +160,14 @@ func TestPageStaysFluid(t *testing.T) {
 	page.shows("× 2,000")
 	page.eval(`[...document.querySelectorAll(".step")].find((row) => row.innerText.includes("× 2,000")).querySelector(".twist").click()`)
 	page.call("Performance.enable", nil)
-	began, before := time.Now(), page.worked()
+	began, before := time.Now(), page.busySeconds()
 	await(t, 4*time.Minute, func() string {
 		if text := page.eval(`document.querySelector(".facts").innerText`); !strings.Contains(text, "Completed") {
 			return text
 		}
 		return ""
 	})
-	share := (page.worked() - before) / time.Since(began).Seconds()
+	share := (page.busySeconds() - before) / time.Since(began).Seconds()
 	t.Logf("the page worked for %.0f %% of the time", 100*share)
 	if elements, _ := strconv.Atoi(page.eval(`document.querySelectorAll("*").length`)); elements > 1500 {
 		t.Errorf("the page has %d elements", elements)
@@ -196,14 +196,14 @@ func TestPictures(t *testing.T) {
 	m.ready()
 	time.Sleep(20 * time.Second) // until pandas is imported everywhere, so that the steps show their own time
 	n := m.nodes[0]
-	run := n.said("^R", "submit", "etl/report", "12")
+	run := n.expectCLI("^R", "submit", "etl/report", "12")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.look(1280, 720, "light")
+	page.emulate(1280, 720, "light")
 	page.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true})
 	page.shows("Result", "Completed", "× 12", "healthy")
-	page.is("true", `[...document.images].length === 1 && document.images[0].complete`)
+	page.awaitEval("true", `[...document.images].length === 1 && document.images[0].complete`)
 	time.Sleep(time.Second) // for the frame with the image
-	if err := os.WriteFile(filepath.Join(*pictures, "run-page.png"), page.picture(), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(*pictures, "run-page.png"), page.screenshot(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 )
 
-// TestBackupInS3 saves into a bucket of a server that speaks S3, and restores from there.
+// TestBackupInS3 backs up to a bucket on an S3-compatible server, and restores from it.
 func TestBackupInS3(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -23,7 +23,7 @@ func TestBackupInS3(t *testing.T) {
 	}
 	served := gofakes3.New(store).Server()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.Header.Get("Authorization"), "=writer/") && r.Method != http.MethodPut { // so says Amazon if keys may not list
+		if strings.Contains(r.Header.Get("Authorization"), "=writer/") && r.Method != http.MethodPut { // Amazon's response for keys without list permission
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
@@ -64,7 +64,7 @@ func TestBackupInS3(t *testing.T) {
 	refused("use --force to write without looking", "save", "s3://saved/three.backup")
 	ok("Saved s3://saved/three.backup.", "save", "s3://saved/three.backup", "--force")
 	key = "id"
-	n.killed()
+	n.hardKill()
 
 	again := newMesh(t)
 	ok("Restored into ", "restore", "s3://saved/two.backup", "s3://saved/one.backup", "--data-dir", filepath.Join(again.dir, "n1"))
@@ -73,10 +73,10 @@ func TestBackupInS3(t *testing.T) {
 	if got := compact(again.value(restored, second)); got != `["second","second.1"]` {
 		t.Errorf("%s", got)
 	}
-	restored.said(strings.Repeat("v", 1000), "runs", "result", first)
+	restored.expectCLI(strings.Repeat("v", 1000), "runs", "result", first)
 }
 
-// hasValue waits for a run that has a value, whichever.
+// hasValue waits for a run to finish with any value.
 func (m *mesh) hasValue(n *node, run string) {
 	m.t.Helper()
 	if r, err := m.result(n, run, waitTimeout); err != nil || !r.OK() {
@@ -84,8 +84,8 @@ func (m *mesh) hasValue(n *node, run string) {
 	}
 }
 
-// TestValuesInS3 has a value come into a bucket, and be read from there by a node that has lost its
-// own copy.
+// TestValuesInS3 checks that a value is stored in a bucket, and read from there by a node that has
+// lost its own copy.
 func TestValuesInS3(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -101,7 +101,7 @@ func TestValuesInS3(t *testing.T) {
 	text := strings.Repeat("v", 20_000)
 	run := m.submit(n, "single", text, "")
 	m.hasValue(n, run)
-	n.stopped()
+	n.gracefulStop()
 	n.env = append(n.env, "AWS_ENDPOINT_URL="+srv.URL, "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here")
 	n.start()
 	m.ready()
@@ -112,11 +112,11 @@ func TestValuesInS3(t *testing.T) {
 		}
 		return ""
 	})
-	n.killed()
+	n.hardKill()
 	if err := os.RemoveAll(filepath.Join(n.dir, "blobs")); err != nil {
 		t.Fatal(err)
 	}
 	n.start()
 	m.ready()
-	n.said(text[:1000], "runs", "result", run)
+	n.expectCLI(text[:1000], "runs", "result", run)
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// crafts leaves files on its machine, and works on them there once the test lets it go on.
+// crafts is a module that leaves files on its machine, and processes them there once the test lets
+// it continue.
 const crafts = `
 import os
 import tempfile
@@ -67,13 +68,13 @@ func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
 	}
 	var at *node
 	for _, name := range []string{"plain", "durable"} {
-		if at != nil { // it was stopped in the round before
+		if at != nil { // stopped in the previous round
 			at.start()
 		}
 		m.ready()
 		_ = os.Remove(gate)
-		run := submitted(m.nodes[0], "crafts/"+name, `"`+name+`"`)
-		at = m.where(m.begun(name))
+		run := submitNoWait(m.nodes[0], "crafts/"+name, `"`+name+`"`)
+		at = m.nodeOfEffect(m.awaitStart(name))
 		other := m.others(at)[0]
 		at.signal(t, syscall.SIGTERM)
 		await(t, waitTimeout, func() string {
@@ -98,8 +99,8 @@ func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
 	}
 }
 
-// TestADurableRunLeavesItsFiles stops a node whose durable workflow waits for a person. It goes on
-// elsewhere, where its files have to be made again.
+// TestADurableRunLeavesItsFiles stops a node whose durable workflow waits for user input. The
+// workflow resumes on another node, where its files have to be recreated.
 func TestADurableRunLeavesItsFiles(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -109,12 +110,12 @@ func TestADurableRunLeavesItsFiles(t *testing.T) {
 		m.add("--repo", "crafts", "--drain-timeout", "0s")
 	}
 	m.ready()
-	run := submitted(m.nodes[0], "crafts/asks", `"a"`)
-	at := m.where(m.begun("a"))
-	question := m.nodes[0].pending(run)
-	at.stopped()
+	run := submitNoWait(m.nodes[0], "crafts/asks", `"a"`)
+	at := m.nodeOfEffect(m.awaitStart("a"))
+	question := m.nodes[0].awaitPrompt(run)
+	at.gracefulStop()
 	other := m.others(at)[0]
-	other.said(``, "inputs", "respond", question, `"yes"`)
+	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
 	if got := m.value(other, run); got != "2" {
 		t.Errorf("the run gave %s", got)
 	}

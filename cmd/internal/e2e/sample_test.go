@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// lively starts a node on the data of a mesh that has been busy for 18 days.
-func lively(t *testing.T) *node {
+// startSampleNode starts a node on the data of a mesh that has been busy for 18 days.
+func startSampleNode(t *testing.T) *node {
 	t.Helper()
 	m := newMesh(t)
 	sample := filepath.Join(m.dir, "sample")
@@ -26,8 +26,9 @@ func lively(t *testing.T) *node {
 	return n
 }
 
-// mistakes finds texts that must be seen whole and are cut, and what lies over something else.
-const mistakes = `(() => {
+// findLayoutErrors is a script that finds overlapping elements, and clipped text that must be fully
+// visible.
+const findLayoutErrors = `(() => {
   const seen = (e) => e.getClientRects().length > 0;
   const cut = [...document.querySelectorAll(".took, .took span, .row time, .number, .next, .next-time, .run .facts span, .buttons button, .mesh span, h1")]
     .filter((e) => seen(e) && e.scrollWidth > e.clientWidth + 1 && getComputedStyle(e).display !== "inline").map((e) => "cut: " + e.textContent);
@@ -46,13 +47,13 @@ const mistakes = `(() => {
   return [...new Set([...cut, ...over])].slice(0, 5).join("\n");
 })()`
 
-// TestPagesOfABusyMesh looks at what the pages say of many runs, and that nothing of it is cut or
-// hidden, in all widths and colours.
+// TestPagesOfABusyMesh checks what the web UI shows for many runs, and that nothing is clipped or
+// hidden, in all widths and color schemes.
 func TestPagesOfABusyMesh(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
-	n := lively(t)
+	n := startSampleNode(t)
 	runOf := func(flow, status string) string {
 		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", flow, "--status", status, "--limit", "500")
 		if len(doc.Runs) == 0 {
@@ -80,28 +81,28 @@ func TestPagesOfABusyMesh(t *testing.T) {
 	page.call("Runtime.enable", nil)
 	for _, colours := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
-			page.look(width, 900, colours)
+			page.emulate(width, 900, colours)
 			for view, texts := range views {
 				page.eval(`location.hash = "#/` + view + `"`)
 				page.shows(texts...)
-				page.is("", mistakes)
+				page.awaitEval("", findLayoutErrors)
 			}
 		}
 	}
-	page.look(1024, 900, "light")
-	page.says("/api/discover", `{ who: "eve", role: "read" }`)
+	page.emulate(1024, 900, "light")
+	page.overrideFields("/api/discover", `{ who: "eve", role: "read" }`)
 	page.eval(`location.hash = "#/run/` + runOf("train", "running") + `"`)
-	page.is("true This needs the role submit, and eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
-	page.says("/api/nodes", `{ faults: [{ kind: "time", text: "the time of the mesh is 2 hours ahead of rome" }] }`)
+	page.awaitEval("true This needs the role submit, and eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
+	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "the time of the mesh is 2 hours ahead of rome" }] }`)
 	page.shows("Times may be wrong: the time of the mesh is 2 hours ahead of rome.")
-	if len(page.mistakes) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }
 
-// says has the page read other fields in a document than the node has in it, and looks at it again
-// at once.
-func (b *tab) says(path, fields string) {
+// overrideFields replaces fields in a document that the web UI fetches from the node, and refreshes
+// the document at once.
+func (b *tab) overrideFields(path, fields string) {
 	b.t.Helper()
 	b.eval(`import("/live.js").then(({ live }) => {
 	  const before = fetch;
@@ -113,7 +114,7 @@ func (b *tab) says(path, fields string) {
 	})`)
 }
 
-// TestAMomentToTakeItBack cancels a run and answers a question, and changes its mind both times.
+// TestAMomentToTakeItBack cancels a run and answers a prompt, and undoes both.
 func TestAMomentToTakeItBack(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -126,25 +127,25 @@ func TestAMomentToTakeItBack(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("An order of Joe")
 	press := func(text string) {
-		page.is("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`" && !b.disabled); b?.click(); return Boolean(b); })()`)
+		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`" && !b.disabled); b?.click(); return Boolean(b); })()`)
 	}
 	press("Cancel")
 	page.shows("Cancels order in")
 	press("Undo")
-	page.is("null", `String(document.querySelector(".soon"))`)
+	page.awaitEval("null", `String(document.querySelector(".soon"))`)
 	press("Decline")
 	page.shows("Undo")
 	press("Undo")
-	n.said("waiting", "runs", "list")
+	n.expectCLI("waiting", "runs", "list")
 	press("Cancel")
 	press("Now")
 	page.shows("Cancelled")
-	n.said("cancelled", "runs", "list")
+	n.expectCLI("cancelled", "runs", "list")
 
 	run = document[struct{ RunID string }](n, "submit", "questions/order", `"Eve"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.shows("An order of Eve")
-	n.said("", "inputs", "respond", run+"/i1", `{"a": 5}`)
+	n.expectCLI("", "inputs", "respond", run+"/i1", `{"a": 5}`)
 	page.shows("somebody answered", "Completed in")
 
 	run = document[struct{ RunID string }](n, "submit", "questions/order", `"Ann"`, "--no-wait").RunID
@@ -152,7 +153,7 @@ func TestAMomentToTakeItBack(t *testing.T) {
 	page.shows("An order of Ann")
 	press("Decline")
 	page.shows("Undo")
-	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // a tab that is closed does what was asked for
+	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // closing the tab carries out the pending action
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.cli("inputs", "inspect", run+"/i1").stdout, "Status: dismissed") {
 			return "the question is open"

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A thousand schedules are due in the moment in which the leader dies. Each starts one run.
+// A thousand schedules are due at the moment the leader dies. Each starts one run.
 func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -41,7 +41,7 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 		}
 	}
 	time.Sleep(time.Until(due.Add(5 * time.Millisecond)))
-	leader.killed()
+	leader.hardKill()
 	through := m.others(leader)[0].client
 	runs := map[string]bool{}
 	await(t, waitTimeout, func() string {

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// telling says its secret in all the ways that people read, and passes it on. What it says of the
-// marker is found, so that the test notices if it looks in the wrong places.
-const telling = `
+// secretLeakModule outputs its secret in every way that users can read, and passes it on. It also
+// outputs a marker that must be found, so that the test fails if it searches the wrong places.
+const secretLeakModule = `
 import base64, glob, json, logging, os, subprocess
 from coflux import task, workflow
 from flows import effect, pass_gate
@@ -54,7 +54,7 @@ def tell(gate):
     return [measure(source), said, source["url"], "marker-in-state"]
 `
 
-// files are all that the mesh has on its disks, logs included.
+// files returns all files on the disks of the mesh, including logs.
 func (m *mesh) files() map[string]string {
 	m.t.Helper()
 	found := map[string]string{}
@@ -71,13 +71,13 @@ func (m *mesh) files() map[string]string {
 	return found
 }
 
-// TestSecretsAreFoundNowhere runs tasks with a secret, kills their node in the middle, and looks
-// for the secret in all that is kept and told.
+// TestSecretsAreFoundNowhere runs tasks with a secret, kills their node while they run, and
+// searches all stored data and responses for the secret.
 func TestSecretsAreFoundNowhere(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("telling.py", telling)
+	m.write("telling.py", secretLeakModule)
 	for range 3 {
 		m.add("--repo", "flows", "--repo", "telling")
 	}
@@ -88,11 +88,11 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := m.nodes[0]
-	n.said(`^Set secret DB_URL in workspace 'default'`, "secrets", "set", "DB_URL", "--file", file)
-	said := n.said("run: R", "submit", "telling/tell", "held", "--no-wait")
+	n.expectCLI(`^Set secret DB_URL in workspace 'default'`, "secrets", "set", "DB_URL", "--file", file)
+	said := n.expectCLI("run: R", "submit", "telling/tell", "held", "--no-wait")
 	run := strings.TrimSuffix(strings.TrimPrefix(said, "Workflow submitted (run: "), ").")
-	m.where(m.begun("fetch")).killed()
-	m.open("held")
+	m.nodeOfEffect(m.awaitStart("fetch")).hardKill()
+	m.openGate("held")
 	n = m.running()[0]
 	result, err := m.result(n, run, waitTimeout)
 	if err != nil || result.Value == nil || compact(string(result.Value.Data)) != `[[31,1000,false,false],"cannot reach ***","***","marker-in-state"]` {
@@ -101,13 +101,13 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 
 	var told strings.Builder
 	for _, args := range [][]string{{"runs", "inspect", run}, {"logs", run, "--recursive"}, {"runs", "result", run}, {"secrets", "list"}} {
-		told.WriteString(n.said("", append(args, "-o", "json")...))
+		told.WriteString(n.expectCLI("", append(args, "-o", "json")...))
 	}
 	saved := filepath.Join(m.dir, "restored")
-	n.said("Secrets: 1, encrypted", "backup", "save", filepath.Join(m.dir, "one.backup"))
-	n.said("", "backup", "restore", filepath.Join(m.dir, "one.backup"), "--data-dir", saved)
+	n.expectCLI("Secrets: 1, encrypted", "backup", "save", filepath.Join(m.dir, "one.backup"))
+	n.expectCLI("", "backup", "restore", filepath.Join(m.dir, "one.backup"), "--data-dir", saved)
 	for _, n := range m.running() {
-		n.stopped() // all that it has in memory is on its disk
+		n.gracefulStop() // flushes its memory to disk
 	}
 	places := m.files()
 	places["an answer"] = told.String()

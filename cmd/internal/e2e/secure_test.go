@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// says waits until a node has written something, and returns the part in parentheses.
-func (n *node) says(pattern string) (found string) {
+// awaitLog waits until the node's log matches pattern, and returns the captured group.
+func (n *node) awaitLog(pattern string) (found string) {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		text, _ := os.ReadFile(n.log)
@@ -29,8 +29,8 @@ func (n *node) says(pattern string) (found string) {
 	return found
 }
 
-// secured has clients speak HTTPS, and show a token.
-func (m *mesh) secured(token string) {
+// useHTTPS configures the clients to use HTTPS and send a token.
+func (m *mesh) useHTTPS(token string) {
 	m.t.Helper()
 	parsed, err := trust.ParseToken(trust.APIPrefix, token)
 	if err != nil {
@@ -40,19 +40,19 @@ func (m *mesh) secured(token string) {
 	m.transport.CloseIdleConnections()
 	m.transport.TLSClientConfig = trust.Pinned(parsed.Mesh)
 	for _, n := range m.nodes {
-		n.identifyClient()
+		n.configureClient()
 	}
 }
 
-// TestSecureMesh has three machines with addresses of their own form a mesh, with what the first
-// one prints and nothing else. One is removed, and stays out.
+// TestSecureMesh forms a mesh of three machines with separate addresses, using only what the first
+// one prints. One is removed and cannot rejoin.
 func TestSecureMesh(t *testing.T) {
 	slow(t)
-	w := newWires(t, 3)
+	w := newVirtualNetwork(t, 3)
 	m := newMesh(t)
 	first := m.addAt(w.ip(0), w.ns(0), "--repo", "flows", "--bind", "::", "--new-mesh")
-	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.says(`COFLUX_JOIN_TOKEN=(\S+) coflux-node --join `+regexp.QuoteMeta(w.ip(0)))}
-	m.secured(first.says(`admin token: (\S+)`))
+	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.awaitLog(`COFLUX_JOIN_TOKEN=(\S+) coflux-node --join `+regexp.QuoteMeta(w.ip(0)))}
+	m.useHTTPS(first.awaitLog(`admin token: (\S+)`))
 	for i := 1; i < 3; i++ {
 		m.addAt(w.ip(i), w.ns(i), "--repo", "flows")
 	}
@@ -67,13 +67,13 @@ func TestSecureMesh(t *testing.T) {
 	if o.status != 0 {
 		t.Fatal(o)
 	}
-	m.secured(strings.TrimSpace(o.stdout))
+	m.useHTTPS(strings.TrimSpace(o.stdout))
 	for _, n := range m.nodes {
 		m.value(n, m.submit(n, "parent", "again-"+n.name, ""))
 	}
 	m.settle(waitTimeout)
 	m.verify(false)
-	m.keepsItsKeys(first, before)
+	m.checkNoKeysLeaked(first, before)
 	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
 		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
 		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "clients of this mesh need tokens") {
@@ -81,9 +81,9 @@ func TestSecureMesh(t *testing.T) {
 	}
 }
 
-// keepsItsKeys stops the mesh, and looks for its secret and its tokens where they do not belong.
-// The first node has shown the tokens once.
-func (m *mesh) keepsItsKeys(first *node, shown string) {
+// checkNoKeysLeaked stops the mesh, and searches for its secret and tokens where they do not
+// belong. The first node has printed the tokens once.
+func (m *mesh) checkNoKeysLeaked(first *node, shown string) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join(first.dir, "mesh-secret"))
 	if err != nil {
@@ -112,11 +112,11 @@ func (m *mesh) keepsItsKeys(first *node, shown string) {
 		m.t.Fatal("no processes are found", err)
 	}
 	for _, line := range lines {
-		text, _ := os.ReadFile(line) // it may have ended
+		text, _ := os.ReadFile(line) // the process may have exited
 		look(line, string(text))
 	}
 	for _, n := range m.nodes {
-		n.stopped()
+		n.gracefulStop()
 	}
 	for place, text := range m.files() {
 		look(place, text)
@@ -133,23 +133,23 @@ func (m *mesh) keepsItsKeys(first *node, shown string) {
 // and starts them with the files of 'coflux-node init'.
 func TestInsecureMeshBecomesSecure(t *testing.T) {
 	slow(t)
-	w := newWires(t, 3)
+	w := newVirtualNetwork(t, 3)
 	m := newMesh(t)
 	first := m.addAt(w.ip(0), w.ns(0), "--repo", "flows", "--insecure", "--bind", w.ip(0), "--new-mesh")
-	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.says(`COFLUX_JOIN_TOKEN=(\S+) coflux-node`)}
+	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.awaitLog(`COFLUX_JOIN_TOKEN=(\S+) coflux-node`)}
 	for i := 1; i < 3; i++ {
 		m.addAt(w.ip(i), w.ns(i), "--repo", "flows", "--insecure")
 	}
 	m.ready()
 	for _, n := range m.nodes {
-		n.says(`\[WARN\].*(every machine that reaches the HTTP port can run any command)`)
+		n.awaitLog(`\[WARN\].*(every machine that reaches the HTTP port can run any command)`)
 	}
 	done := m.submit(first, "single", "before", "")
 	m.value(first, done)
 	waits := m.submit(first, "tunnel", "wait.t", 2)
-	m.begun("wait.t.0")
+	m.awaitStart("wait.t.0")
 	for _, n := range m.nodes {
-		n.stopped()
+		n.gracefulStop()
 	}
 	keys := filepath.Join(m.dir, "keys")
 	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "init", "--data-dir", first.dir, "--out", keys); o.status != 0 {
@@ -159,7 +159,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.secured(strings.TrimSpace(string(token)))
+	m.useHTTPS(strings.TrimSpace(string(token)))
 	for _, n := range m.nodes {
 		n.args = append(slices.DeleteFunc(n.args, func(a string) bool { return a == "--insecure" }), "--secret-file", filepath.Join(keys, "mesh-secret"))
 		n.env = nil
@@ -167,8 +167,8 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	}
 	m.ready()
 	m.value(first, done)
-	m.open("wait.t-0")
-	m.open("wait.t-1")
+	m.openGate("wait.t-0")
+	m.openGate("wait.t-1")
 	if got := m.value(m.nodes[1], waits); got != "1" {
 		t.Errorf("the workflow that waited gave %s", got)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// slowDisk has each fsync of a node take so much longer, until the returned function is called.
+// slowDisk adds delay to each fsync of the node, until the returned function is called.
 func (n *node) slowDisk(delay time.Duration) (fast func()) {
 	n.m.t.Helper()
 	strace, err := exec.LookPath("strace")
@@ -47,7 +47,7 @@ func (n *node) slowDisk(delay time.Duration) (fast func()) {
 	}
 }
 
-// tracer is the process that traces the node; 0 for none.
+// tracer returns the PID of the process that traces the node, or 0 if there is none.
 func (n *node) tracer() (pid int) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid()))
 	_, rest, _ := strings.Cut(string(text), "TracerPid:")
@@ -55,9 +55,9 @@ func (n *node) tracer() (pid int) {
 	return pid
 }
 
-// TestSlowDisks slows the disk of a follower and then that of the leader down, while values, files
-// and log lines are written that all nodes have to hold: nothing is lost, and a slow follower does
-// not cost the leader its lead.
+// TestSlowDisks slows down a follower's disk and then the leader's, while writing values, files and
+// log lines that all nodes must store. Nothing is lost, and a slow follower does not cause the
+// leader to lose leadership.
 func TestSlowDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -69,7 +69,7 @@ func TestSlowDisks(t *testing.T) {
 	m.ready()
 	leads := m.leader()
 	talks := m.submit(leads, "chatter", "s", "s")
-	on := m.where(m.begun("s"))
+	on := m.nodeOfEffect(m.awaitStart("s"))
 	runs := map[string]string{} // values by run
 	for _, victim := range []*node{m.others(leads, on)[0], leads} {
 		fast := victim.slowDisk(200 * time.Millisecond)
@@ -85,7 +85,7 @@ func TestSlowDisks(t *testing.T) {
 				t.Fatal(o)
 			}
 			for _, reader := range m.nodes {
-				reader.same(strings.TrimSpace(o.stdout), file)
+				reader.checkBlob(strings.TrimSpace(o.stdout), file)
 			}
 		}
 		for run, text := range runs {
@@ -101,7 +101,7 @@ func TestSlowDisks(t *testing.T) {
 			t.Errorf("%s leads no more, because the disk of %s is slow", leads.name, victim.name)
 		}
 	}
-	m.open("s")
+	m.openGate("s")
 	all := compact(m.value(leads, talks))
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
@@ -115,12 +115,12 @@ func TestSlowDisks(t *testing.T) {
 	m.verify(true)
 }
 
-// TestAssetsOnSlowDisks has files stored and passed on while the disk of one holder is slow.
+// TestAssetsOnSlowDisks stores and passes on files while the disk of one holder is slow.
 func TestAssetsOnSlowDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("keeping.py", keeping)
+	m.write("keeping.py", keepingModule)
 	for range 3 {
 		m.add("--repo", "keeping")
 	}
@@ -140,8 +140,8 @@ func TestAssetsOnSlowDisks(t *testing.T) {
 	}
 }
 
-// TestLeaderOnASlowDiskHandsOver slows the disk of the leader down while runs are submitted: a node
-// with a fast disk takes the lead, and keeps it, also after the disk is fast again.
+// TestLeaderOnASlowDiskHandsOver slows down the leader's disk while runs are submitted. A node with
+// a fast disk becomes the leader, and remains so after the slow disk recovers.
 func TestLeaderOnASlowDiskHandsOver(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -7,14 +7,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestWorkflowCallsWorkflow runs a workflow that calls another: that is a run of its own, and ends
-// with its caller's.
+// TestWorkflowCallsWorkflow runs a workflow that calls another. The callee is a separate run, which
+// ends with its caller's run.
 func TestWorkflowCallsWorkflow(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.leader()
 	run := m.submit(n, "outer", "o", "o")
-	m.begun("o.1")
+	m.awaitStart("o.1")
 	doc := m.document(n, run)
 	_, call := doc.Steps[run+":2"].Latest()
 	if call.Result == nil || call.Result.Type != client.ResultSpawned || call.Result.Execution == nil || !call.Result.Open() {
@@ -24,7 +24,7 @@ func TestWorkflowCallsWorkflow(t *testing.T) {
 	if child := m.document(n, inner); child.Parent == nil || child.Parent.ExecutionID != call.ExecutionID {
 		t.Errorf("the run of the call has the parent %+v", child.Parent)
 	}
-	m.open("o")
+	m.openGate("o")
 	if got := m.value(n, run); got != `["o","o.1"]` {
 		t.Errorf("the caller gave %s", got)
 	}
@@ -33,7 +33,7 @@ func TestWorkflowCallsWorkflow(t *testing.T) {
 	}
 
 	run = m.submit(n, "outer", "c", "never")
-	body := m.begun("c.1")
+	body := m.awaitStart("c.1")
 	o := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", n.host(), "runs", "cancel", run)
 	if o.status != 0 {
 		t.Errorf("runs cancel: %s", o)

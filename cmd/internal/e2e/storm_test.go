@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// TestStormAcrossFailover fires 200 triggers at all nodes while the leader is killed: every one is
-// acknowledged, and finishes exactly once. The leader serves nothing, so that no body dies with it.
+// TestStormAcrossFailover sends 200 submissions to all nodes while the leader is killed. Each is
+// acknowledged and finishes exactly once. The leader serves no modules, so that no task body dies
+// with it.
 func TestStormAcrossFailover(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -24,7 +25,7 @@ func TestStormAcrossFailover(t *testing.T) {
 		if i == 10 {
 			t.Fatalf("%s does not come to lead", m.nodes[0].name)
 		}
-		leader.stopped() // hands the leadership over
+		leader.gracefulStop() // transfers leadership
 		leader.start()
 		m.ready()
 		leader = m.leader()
@@ -45,7 +46,7 @@ func TestStormAcrossFailover(t *testing.T) {
 	}
 }
 
-// storm fires triggers at all nodes and kills one after a third of them was answered.
+// storm sends submissions to all nodes, and kills victim after a third of them have been answered.
 func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
@@ -60,7 +61,7 @@ func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 					target = "parent"
 				}
 				nodes := slices.Concat(m.nodes[i%len(m.nodes):], m.nodes[:i%len(m.nodes)])
-				if _, err := m.trigger(ctx, nodes, target, fmt.Sprintf("s%d", i), ""); err != nil {
+				if _, err := m.submitWithFailover(ctx, nodes, target, fmt.Sprintf("s%d", i), ""); err != nil {
 					m.t.Errorf("trigger %d through %s: %v", i, nodes[0].name, err)
 				}
 			}
@@ -69,7 +70,7 @@ func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 	began = time.Now()
 	for i := range triggers {
 		if i == triggers/3 {
-			victim.killed()
+			victim.hardKill()
 			killed = time.Now()
 		}
 		jobs <- i
@@ -79,7 +80,7 @@ func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 	return began, killed
 }
 
-// values reads what became of all runs: the value's JSON text, or the result's.
+// values returns the outcome of each run as JSON: its value, or else its result.
 func (m *mesh) values() map[string]string {
 	m.t.Helper()
 	through, out := m.running()[0], map[string]string{}

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// evil serves web pages under a name of its own, evil.test, which the browser finds at 127.0.0.2.
-// What is no request for a page it passes on to a port of the same number on 127.0.0.1: so the
-// browser sees what it would see after a change of the name's address.
+// evil serves web pages under its own host name, evil.test, which the browser resolves to
+// 127.0.0.2. It forwards everything except page requests to the same port on 127.0.0.1, so the
+// browser sees what it would see after DNS rebinding.
 func evil(t *testing.T, port int) net.Addr {
 	t.Helper()
 	ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.2", strconv.Itoa(port)))
@@ -48,7 +48,7 @@ func passOn(c net.Conn, port int) {
 	_, _ = io.Copy(c, node)
 }
 
-// attack has the page send what a node would take from another node or from a client, and gives
+// attack makes the page send requests that a node would accept from a peer or a client, and returns
 // what the page could read.
 func (b *tab) attack(base, mode, session string) string {
 	b.t.Helper()
@@ -82,8 +82,8 @@ func (b *tab) attack(base, mode, session string) string {
 	return read
 }
 
-// TestWebPagesReachNoPort opens pages of a foreign site that attack the three ports of a node, as
-// themselves and by DNS rebinding.
+// TestWebPagesReachNoPort opens pages of a foreign site that attack the three ports of a node,
+// directly and by DNS rebinding.
 func TestWebPagesReachNoPort(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// suspensions counts its starts in the effects: an attempt that was suspended begins anew.
+// suspensions is a module that counts its starts in the effects. A suspended attempt restarts from
+// the beginning.
 const suspensions = `
 import json, os, time
 import flows
@@ -87,7 +88,7 @@ def selects(token):
     return out
 `
 
-// suspendedMesh serves the module, on so many nodes.
+// suspendedMesh starts a mesh with the given number of nodes, which serve the module suspensions.
 func suspendedMesh(t *testing.T, nodes int) *mesh {
 	m := newMesh(t)
 	m.write("suspensions.py", suspensions)
@@ -98,7 +99,8 @@ func suspendedMesh(t *testing.T, nodes int) *mesh {
 	return m
 }
 
-// TestSuspension has bodies give their processes up, for a while and until others are over.
+// TestSuspension checks that task bodies release their processes, for a given time and until other
+// executions have finished.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -110,12 +112,12 @@ func TestSuspension(t *testing.T) {
 		t.Errorf("it took %s: %s", time.Since(began), o)
 	}
 
-	m.suspends(n, "w", "0", "one", "two")
-	m.suspends(n, "x", "0.2", "three", "four")
+	m.checkSuspends(n, "w", "0", "one", "two")
+	m.checkSuspends(n, "x", "0.2", "three", "four")
 
 	run := document[struct{ RunID string }](n, "submit", "suspensions/collects", `"c"`, `"five"`, `"six"`, "--no-wait").RunID
-	m.begun("c.five")
-	m.open("six")
+	m.awaitStart("c.five")
+	m.openGate("six")
 	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["c.six"] != 1 {
 			return "the second child does not end"
@@ -125,9 +127,9 @@ func TestSuspension(t *testing.T) {
 	if started, _ := m.counts(); started["c"] != 0 {
 		t.Error("a call began before what it waits for was over")
 	}
-	m.open("five")
-	n.said(`\nResult: `, "runs", "inspect", "--wait", run)
-	n.said(`c\.five.*c\.six`, "runs", "result", run)
+	m.openGate("five")
+	n.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
+	n.expectCLI(`c\.five.*c\.six`, "runs", "result", run)
 
 	o = n.cli("submit", "suspensions/selects", `"t"`, "-o", "json")
 	for _, want := range []string{`"winner",true`, `"rest",true`, `"slow","ExecutionCancelled"`, `"quick","t.quick"`, `"failed","KeyError"`, `"poll","nothing"`,
@@ -138,28 +140,29 @@ func TestSuspension(t *testing.T) {
 	}
 }
 
-// suspends has an execution wait for two children without a process until one of them is over.
-func (m *mesh) suspends(n *node, token, timeout, one, two string) {
+// checkSuspends checks that an execution waits for two children without a process until one of them
+// has finished.
+func (m *mesh) checkSuspends(n *node, token, timeout, one, two string) {
 	m.t.Helper()
 	run := document[struct{ RunID string }](n, "submit", "suspensions/waits", `"`+token+`"`, timeout, `"`+one+`"`, `"`+two+`"`, "--no-wait").RunID
-	m.suspended(n, token, run)
+	m.awaitSuspended(n, token, run)
 	if text := compact(n.cli("queue", "-o", "json").stdout); !strings.Contains(text, fmt.Sprintf(`"dependencies":["%s:2:1","%s:3:1"]`, run, run)) {
 		m.t.Errorf("the queue does not say what it waits for: %s", text)
 	}
-	m.open(two)
-	n.said(`\nResult: `, "runs", "inspect", "--wait", run)
-	n.said(`^"?`+token+`\.`+two+`"?\n$`, "runs", "result", run)
-	m.open(one)
+	m.openGate(two)
+	n.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
+	n.expectCLI(`^"?`+token+`\.`+two+`"?\n$`, "runs", "result", run)
+	m.openGate(one)
 	started, _ := m.counts()
 	if started[token] != 2 || started[token+"."+one] != 1 || started[token+"."+two] != 1 {
 		m.t.Errorf("bodies began: %v", started)
 	}
 }
 
-// suspended waits until the first attempt of a run is suspended and its process gone.
-func (m *mesh) suspended(n *node, token, run string) {
+// awaitSuspended waits until the first attempt of a run is suspended and its process has exited.
+func (m *mesh) awaitSuspended(n *node, token, run string) {
 	m.t.Helper()
-	body := m.begun(token)
+	body := m.awaitStart(token)
 	await(m.t, waitTimeout, func() string {
 		if syscall.Kill(body.PID, 0) == nil {
 			return "the process of the suspended execution lives"
@@ -171,26 +174,26 @@ func (m *mesh) suspended(n *node, token, run string) {
 	})
 }
 
-// TestSuspensionOutlivesNodes kills a node, the leader if it can be, while an execution is
+// TestSuspensionOutlivesNodes kills a node, the leader if possible, while an execution is
 // suspended.
 func TestSuspensionOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := suspendedMesh(t, 3)
 	run := document[struct{ RunID string }](m.nodes[0], "submit", "suspensions/waits", `"w"`, "0.1", `"a"`, `"b"`, "--no-wait").RunID
-	m.suspended(m.nodes[0], "w", run)
-	busy := []*node{m.where(m.begun("w.a")), m.where(m.begun("w.b"))}
+	m.awaitSuspended(m.nodes[0], "w", run)
+	busy := []*node{m.nodeOfEffect(m.awaitStart("w.a")), m.nodeOfEffect(m.awaitStart("w.b"))}
 	victim := m.leader()
 	if slices.Contains(busy, victim) {
 		victim = m.others(busy...)[0]
 	}
-	victim.killed()
+	victim.hardKill()
 	up := m.running()[0]
 	m.leader()
-	m.open("b")
-	up.said(`\nResult: `, "runs", "inspect", "--wait", run)
-	up.said(`^"?w\.b"?\n$`, "runs", "result", run)
-	m.open("a")
+	m.openGate("b")
+	up.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
+	up.expectCLI(`^"?w\.b"?\n$`, "runs", "result", run)
+	m.openGate("a")
 	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["w.a"] != 1 {
 			return "the other child of the suspended attempt does not go on"

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// options calls with options of its own.
+// options is a module that makes calls with their own options.
 const options = `
 import flows
 from coflux import workflow
@@ -25,7 +25,7 @@ def shared(token):
     return [handle.result() for handle in asked]
 `
 
-// nodesOf gives, by step number, the node that each step's first attempt was given to.
+// nodesOf returns, by step number, the node to which each step's first attempt was assigned.
 func nodesOf(t *testing.T, document string) map[int]string {
 	t.Helper()
 	var doc struct {
@@ -46,8 +46,8 @@ func nodesOf(t *testing.T, document string) map[int]string {
 	return nodes
 }
 
-// TestTags holds work back until a node comes that has its tags, says why, and gives each step to
-// the node that it is for.
+// TestTags checks that work is held back, with a reason, until a node with its tags joins, and that
+// each step is assigned to the matching node.
 func TestTags(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -69,7 +69,7 @@ func TestTags(t *testing.T) {
 	}
 
 	m.add("--repo", "flows", "--repo", "options", "--accepts", "gpu")
-	m.add() // so that three vote
+	m.add() // for three voters
 	m.ready()
 	if o := n.cli("runs", "inspect", "--wait", made.RunID); o.status != 0 {
 		t.Fatal(o)
@@ -110,15 +110,15 @@ def write(text):
     return read.map([str(Path("left.txt").resolve())] * 8)
 `
 
-// TestSameNode has tasks read what their caller has left in its own directory, while another node
-// is free.
+// TestSameNode checks that tasks can read files that their caller left in its own directory, while
+// another node is idle.
 func TestSameNode(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	m.write("together.py", together)
 	n := m.add("--repo", "together")
 	m.add("--repo", "together")
-	m.add() // so that three vote
+	m.add() // for three voters
 	m.ready()
 	used := map[string]bool{}
 	for range 4 {

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestNewerTimeZoneRules updates the system's rules under running nodes: those of the leader move
-// the stored due time, and the node with the older rules is named.
+// TestNewerTimeZoneRules updates the system's time zone rules while nodes are running. The leader's
+// rules move the stored due time, and the node with the older rules is reported.
 func TestNewerTimeZoneRules(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -25,10 +25,10 @@ func TestNewerTimeZoneRules(t *testing.T) {
 	m.ready()
 	leader := m.leader()
 	m.write("zoned.py", "import coflux\n\n@coflux.workflow()\ndef noon():\n    pass\n")
-	leader.said("", "manifests", "register", "--path", m.code, "zoned")
-	// It is due in about half a year, so the test cannot meet the due time.
+	leader.expectCLI("", "manifests", "register", "--path", m.code, "zoned")
+	// It is due in about half a year, so the test cannot reach the due time.
 	month := time.Now().AddDate(0, 6, 0).Format("1")
-	leader.said("", "schedules", "create", "noon", "zoned/noon", "--cron", "0 12 15 "+month+" *", "--timezone", "America/Vancouver")
+	leader.expectCLI("", "schedules", "create", "noon", "zoned/noon", "--cron", "0 12 15 "+month+" *", "--timezone", "America/Vancouver")
 	dueAt := func(hour int) func() string {
 		return func() string {
 			s := document[map[string]client.Schedule](leader, "schedules", "list")["noon"]

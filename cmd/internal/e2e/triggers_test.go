@@ -20,8 +20,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// The examples of the page about triggers run as they stand there, but for their places and pauses.
-// They go on when the leader dies.
+// The examples in the trigger documentation run as written, except for their locations and
+// intervals. They keep working when the leader dies.
 func TestTriggersOfTheDocumentation(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -136,7 +136,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "complain UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`, "reprice 1"}
 	results(want...)
 
-	leader.killed()
+	leader.hardKill()
 	await(t, waitTimeout, func() string { // or the next runs may go to the dead node, and be lost with it
 		if doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load"); err != nil || doc.Value["drop/load"].Looked == nil {
 			return fmt.Sprint("the next leader has not looked: ", err)

@@ -35,11 +35,11 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 		m.add("--repo", "flows")
 	}
 	m.ready()
-	stop := m.submitting("r")
+	stop := m.startSubmitting("r")
 	roll := func(program string, nodes ...*node) {
 		t.Helper()
 		for _, n := range nodes {
-			n.stopped()
+			n.gracefulStop()
 			n.program = program
 			n.start()
 			m.ready()
@@ -68,7 +68,7 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}
 	roll(next, last)
-	await(t, waitTimeout, func() string { // the leader notes the upgrade within a moment
+	await(t, waitTimeout, func() string { // the leader records the upgrade shortly
 		if err := last.client.PauseWorkspace(t.Context(), m.workspace); err != nil {
 			return err.Error()
 		}
@@ -80,7 +80,7 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	t.Logf("%d submissions during the upgrades", stop())
 	m.settle(waitTimeout)
 
-	last.stopped()
+	last.gracefulStop()
 	last.program = old
 	last.start()
 	if status := last.wait(t, waitTimeout); status != 1 || !strings.Contains(last.tail(1), "install version 9.0.0") {

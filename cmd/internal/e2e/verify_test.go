@@ -35,8 +35,8 @@ func (m *mesh) runs(n *node) map[string]client.RunSummary {
 	}
 }
 
-// settle waits until nothing is queued or running. It gives up when for so long nothing has come to
-// an end.
+// settle waits until nothing is queued or running. It gives up if nothing finishes for the given
+// duration.
 func (m *mesh) settle(still time.Duration) {
 	m.t.Helper()
 	minimum := -1
@@ -66,9 +66,9 @@ func (m *mesh) settle(still time.Duration) {
 	}
 }
 
-// verify checks the promises over all that happened. Nothing may be running any more. exactly is
-// for histories in which no executing node was lost: each body of an acknowledged run ran once and
-// to its end.
+// verify checks the guarantees against the whole history. Nothing may still be running. Set exactly
+// for histories in which no executing node was lost: each task body of an acknowledged run must
+// then have run once, to completion.
 func (m *mesh) verify(exactly bool) {
 	m.t.Helper()
 	up := m.running()
@@ -83,7 +83,7 @@ func (m *mesh) verify(exactly bool) {
 	for _, e := range events {
 		if exactly && e.Op == "submit" && e.Phase == "ok" && (started[e.Token] != 1 || ended[e.Token] != 1) {
 			m.t.Errorf("the body of %s, run %s, began %d times and ended %d times (I5): it %s", e.Token, e.Run, started[e.Token], ended[e.Token],
-				m.story(up[0], e.Run))
+				m.describeRun(up[0], e.Run))
 		}
 	}
 	for token, n := range started {
@@ -97,14 +97,15 @@ func (m *mesh) verify(exactly bool) {
 			Boot: boot, PID: e.PID, At: e.Mono, Child: e.Child, Value: e.Value, Status: map[bool]string{true: client.ResultValue}[e.Child != ""]})
 	}
 	for _, n := range up {
-		events = append(events, m.finals(n, first)...)
+		events = append(events, m.finalEvents(n, first)...)
 	}
 	m.check(events)
 }
 
-// limit is how many bodies of a token may begin. Those that begin with "any." are called by several
-// runs, a patient one (.p) is suspended, a trek (.t) is durable, and what they have called and lost
-// they call again; what the module's web calls ends in a letter for its kind.
+// limit returns how many task bodies may start for a token. Tokens that begin with "any." are
+// called by several runs. The workflow patient (.p) is suspended and trek (.t) is durable, and both
+// repeat the calls that they have lost. The tokens of calls made by the module's web end in a
+// letter for their kind.
 func (m *mesh) limit(token string) int {
 	switch {
 	case strings.HasPrefix(token, "any."), strings.Contains(token+".", ".p."), strings.Contains(token+".", ".t."):
@@ -115,8 +116,8 @@ func (m *mesh) limit(token string) int {
 	return 1 + m.retries[token]
 }
 
-// story tells what became of a run, for people.
-func (m *mesh) story(n *node, run string) string {
+// describeRun returns a human-readable description of a run's outcome.
+func (m *mesh) describeRun(n *node, run string) string {
 	_, root := m.document(n, run).Steps[run+":1"].Latest()
 	where := "no node"
 	if root.Node != nil {
@@ -125,8 +126,8 @@ func (m *mesh) story(n *node, run string) string {
 	return fmt.Sprintf("was given to %s and ended with %v", where, outcome(root.Result))
 }
 
-// finals is what a node says of all executions in the end.
-func (m *mesh) finals(n *node, runs map[string]client.RunSummary) (events []checker.Event) {
+// finalEvents returns the final state of all executions, as a node reports it.
+func (m *mesh) finalEvents(n *node, runs map[string]client.RunSummary) (events []checker.Event) {
 	m.t.Helper()
 	for run := range runs {
 		doc := m.document(n, run)
@@ -173,7 +174,7 @@ func (m *mesh) finals(n *node, runs map[string]client.RunSummary) (events []chec
 	return events
 }
 
-// check has the checker decide; a history that breaks a promise is kept.
+// check runs the checker, and saves a history that violates a guarantee.
 func (m *mesh) check(events []checker.Event) {
 	m.t.Helper()
 	h, err := checker.New(events)

@@ -20,7 +20,7 @@ import (
 
 type madeWebhook struct{ Path, Address, Secret, AddressWithSecret string }
 
-// sendForm posts a form, again while the mesh has no leader, and gives the answer.
+// sendForm posts a form, retrying while the mesh has no leader, and returns the response.
 func (m *mesh) sendForm(address, form string, status int, header ...string) (answer string) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
@@ -49,8 +49,9 @@ func (m *mesh) sendForm(address, form string, status int, header ...string) (ans
 	return answer
 }
 
-// TestWebhooks does what the documentation says, through a proxy that has the mesh below a path. A
-// delivery is still known when the node that took it is dead, and no file has a secret.
+// TestWebhooks follows the documentation, through a proxy that serves the mesh under a path prefix.
+// A delivery is still recognized after the node that accepted it has died, and no file contains a
+// secret.
 func TestWebhooks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -77,14 +78,14 @@ func TestWebhooks(t *testing.T) {
 	}
 	renewed := document[madeWebhook](other, "webhooks", "renew", "orders")
 	m.sendForm(orders.AddressWithSecret, "item=tea", 401)
-	other.said(`orders +kiosk/order +active .* refused: the secret in the address is wrong`, "webhooks", "list")
-	other.said(`orders +kiosk/order`, "triggers")
-	other.said("Paused webhook 'orders'", "webhooks", "pause", "orders")
+	other.expectCLI(`orders +kiosk/order +active .* refused: the secret in the address is wrong`, "webhooks", "list")
+	other.expectCLI(`orders +kiosk/order`, "triggers")
+	other.expectCLI("Paused webhook 'orders'", "webhooks", "pause", "orders")
 	m.sendForm(renewed.AddressWithSecret, "item=tea", 409)
-	other.said("Resumed", "webhooks", "resume", "orders")
-	other.said("Updated", "webhooks", "update", "orders", "--max-size", "1K", "--per-minute", "5")
+	other.expectCLI("Resumed", "webhooks", "resume", "orders")
+	other.expectCLI("Updated", "webhooks", "update", "orders", "--max-size", "1K", "--per-minute", "5")
 	m.sendForm(renewed.AddressWithSecret, "item="+strings.Repeat("x", 1024), 413)
-	other.said(`(?s)with the result, within 1m.*5 runs a minute, 1.0KiB.*run R\w+, completed`, "webhooks", "inspect", "orders")
+	other.expectCLI(`(?s)with the result, within 1m.*5 runs a minute, 1.0KiB.*run R\w+, completed`, "webhooks", "inspect", "orders")
 
 	const secret = "what was typed at GitHub"
 	m.write("secret.txt", secret+"\r\n")
@@ -94,31 +95,31 @@ func TestWebhooks(t *testing.T) {
 	_, _ = mac.Write([]byte(form))
 	signed := []string{"X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)), "X-GitHub-Event", "push", "X-GitHub-Delivery", "1"}
 	run := regexp.MustCompile(`R\w+`).FindString(m.sendForm(pushes.Address, form, 202, signed...))
-	other.said("building 9f2c", "runs", "result", run)
-	first.killed()
+	other.expectCLI("building 9f2c", "runs", "result", run)
+	first.hardKill()
 	if got := m.sendForm("http://"+other.host()+pushes.Path, form, 202, signed...); !strings.Contains(got, run+`","repeated":true`) {
 		t.Errorf("%s, after %s", got, run)
 	}
-	other.said("Removed", "webhooks", "remove", "pushes")
+	other.expectCLI("Removed", "webhooks", "remove", "pushes")
 	m.sendForm("http://"+other.host()+pushes.Path, form, 404, signed...)
-	other.said("webhook orders", "audit")
+	other.expectCLI("webhook orders", "audit")
 	t.Run("page", func(t *testing.T) {
 		page := openTab(t, proxy.URL+"/flows/")
 		page.shows("Runs")
 		page.eval(`location.hash = "#/triggers"`)
 		page.shows("kiosk/order", "the body has more than the 1024 bytes")
 		for _, text := range []string{"orders", "New secret", "Replace the secret"} {
-			page.is("true", `(() => { const b = [...document.querySelectorAll("section button")].find((b) => b.innerText === "`+text+`"); b?.click(); return Boolean(b); })()`)
+			page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("section button")].find((b) => b.innerText === "`+text+`"); b?.click(); return Boolean(b); })()`)
 		}
 		page.shows(orders.Address, "whsec_")
 		m.sendForm(orders.Address, "item=tea", 200, "X-Gitlab-Token", page.eval(`document.querySelector("section [role=status] pre").textContent`))
 		for field, value := range map[string]string{"sender": "shopify", "deliveryId": "body:item"} {
 			page.eval(`(() => { const e = document.querySelector("section [name=` + field + `]"); e.value = "` + value + `"; e.dispatchEvent(new Event("input")); })()`)
-			page.is("false", `document.querySelector("section form button").disabled`)
+			page.awaitEval("false", `document.querySelector("section form button").disabled`)
 		}
 		page.eval(`document.querySelector("section form button").click()`)
-		page.is("true", `document.querySelector("section form button").disabled`)
-		other.said(`Sender:? +shopify, delivery id in body:item`, "webhooks", "inspect", "orders")
+		page.awaitEval("true", `document.querySelector("section form button").disabled`)
+		other.expectCLI(`Sender:? +shopify, delivery id in body:item`, "webhooks", "inspect", "orders")
 	})
 
 	_ = filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {
@@ -166,17 +167,17 @@ func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 		}
 	}
 
-	old.stopped()
+	old.gracefulStop()
 	old.program = current
 	old.start()
 	m.ready()
-	await(t, waitTimeout, func() string { // the leader notes the upgrade within a moment
+	await(t, waitTimeout, func() string { // the leader records the upgrade shortly
 		return upgraded.cli("webhooks", "update", "pushes", "--id", "body:id", "--per-minute", "60").stderr
 	})
 	if first, second := send(old, "id=2", 202), send(upgraded, "id=2", 202); !strings.Contains(first, `"repeated":false`) || !strings.Contains(second, `"repeated":true`) {
 		t.Errorf("%s, then %s", first, second)
 	}
-	old.stopped()
+	old.gracefulStop()
 	old.program = oldProgram
 	old.start()
 	if status := old.wait(t, waitTimeout); status != 1 || !strings.Contains(old.tail(1), "install version 0.2.0") {

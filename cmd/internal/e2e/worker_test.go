@@ -14,13 +14,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// tunnel is a TCP proxy in front of a node, so that a worker knows nothing but its port.
+// tunnel is a TCP proxy in front of a node, so that a worker has only the proxy's port.
 type tunnel struct {
 	ln net.Listener
 	to string
 	wg sync.WaitGroup
 	mu sync.Mutex // guards conns
-	// conns are those that are open.
+	// conns holds the open connections.
 	conns map[net.Conn]bool
 }
 
@@ -84,8 +84,8 @@ func (m *mesh) worker(at string, args ...string) *proc {
 	return p
 }
 
-// served waits until so many agents are connected.
-func (m *mesh) served(n *node, agents int) {
+// awaitAgents waits until the given number of agents are connected.
+func (m *mesh) awaitAgents(n *node, agents int) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		if doc, err := n.client.Sessions(m.t.Context(), m.workspace); err == nil && len(doc.Value) == agents {
@@ -95,8 +95,8 @@ func (m *mesh) served(n *node, agents int) {
 	})
 }
 
-// TestWorker attaches a process to one of three nodes that run nothing, through a proxy. What it
-// runs survives the death of the leader and of the node that it is attached to, and is run once.
+// TestWorker attaches a worker, through a proxy, to one of three nodes that run nothing. Its
+// executions survive the death of the leader and of the node that it is attached to, and run once.
 func TestWorker(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -108,13 +108,13 @@ func TestWorker(t *testing.T) {
 	leader := m.leader()
 	at, far := m.others(leader)[0], m.others(leader)[1]
 	w := m.worker(newTunnel(t, at.host()).ln.Addr().String(), "--concurrency", "1")
-	m.served(far, 1)
+	m.awaitAgents(far, 1)
 	run := m.submit(far, "parent", "a", "gate")
-	m.begun("a.1")
-	time.Sleep(7 * time.Second) // what has run for five seconds has a long lease, however slowly the nodes start again
-	leader.killed()
+	m.awaitStart("a.1")
+	time.Sleep(7 * time.Second) // after five seconds it has a long lease, however slowly the nodes restart
+	leader.hardKill()
 	m.leader()
-	at.killed()
+	at.hardKill()
 	at.start()
 	leader.start()
 	for _, n := range m.nodes {
@@ -125,7 +125,7 @@ func TestWorker(t *testing.T) {
 			return ""
 		})
 	}
-	m.open("gate")
+	m.openGate("gate")
 	if got := m.value(far, run); compact(got) != `["a","a.1"]` {
 		t.Errorf("the run gave %s", got)
 	}
@@ -135,11 +135,11 @@ func TestWorker(t *testing.T) {
 			t.Errorf("body %s was started %d times and ended %d times", token, started[token], ended[token])
 		}
 	}
-	m.workerSpeaks(far)
+	m.checkWorkerLogs(far)
 
-	// A worker that is told to stop ends what runs; nothing more is given to it.
+	// A stopping worker finishes its executions and is assigned no new ones.
 	run = m.submit(far, "single", "b", "gate-b")
-	m.begun("b")
+	m.awaitStart("b")
 	w.signal(t, syscall.SIGTERM)
 	await(t, waitTimeout, func() string {
 		doc, err := far.client.Sessions(t.Context(), m.workspace)
@@ -153,18 +153,19 @@ func TestWorker(t *testing.T) {
 		}
 		return "the worker does not drain"
 	})
-	m.open("gate-b")
+	m.openGate("gate-b")
 	if status := w.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the worker ended with status %d", status)
 	}
 	if got := m.value(far, run); got != `"b"` {
 		t.Errorf("the run gave %s", got)
 	}
-	m.served(far, 0)
+	m.awaitAgents(far, 0)
 }
 
-// workerSpeaks checks that what a worker's body prints can be read through another node.
-func (m *mesh) workerSpeaks(n *node) {
+// checkWorkerLogs checks that the output of a task body on a worker can be read through another
+// node.
+func (m *mesh) checkWorkerLogs(n *node) {
 	m.t.Helper()
 	run := m.submit(n, "talk", "spoken", "")
 	await(m.t, waitTimeout, func() string {
@@ -185,8 +186,8 @@ func (m *mesh) workerSpeaks(n *node) {
 	})
 }
 
-// TestWorkerDies kills a worker: its guard says so through the node, and its execution is abandoned
-// at once.
+// TestWorkerDies kills a worker. Its guard reports that through the node, and its execution is
+// abandoned at once.
 func TestWorkerDies(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -195,17 +196,17 @@ func TestWorkerDies(t *testing.T) {
 	m.ready()
 	n := m.nodes[0]
 	w := m.worker(n.host())
-	m.served(n, 1)
+	m.awaitAgents(n, 1)
 	run := m.submit(n, "single", "a", "never")
-	body := m.begun("a")
+	body := m.awaitStart("a")
 	w.kill(t)
 	began := time.Now()
-	m.abandoned(n, run, waitTimeout)
-	if took := time.Since(began); took > abandonAfter-late/2 {
+	m.awaitAbandoned(n, run, waitTimeout)
+	if took := time.Since(began); took > abandonAfter-abandonSlack/2 {
 		t.Errorf("the loss was noticed after %s only: the guard's word did not arrive", took)
 	}
 	if alive(body.PID) {
 		t.Error("the body outlives its worker")
 	}
-	m.served(n, 0)
+	m.awaitAgents(n, 0)
 }

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// manyWorkers are attached to one node.
+// manyWorkers is the number of workers attached to one node.
 const manyWorkers = 40
 
-// TestManyWorkers attaches forty workers with one slot each to one node. A body runs in each of
-// them when the node is killed; it comes back, they come back to it, and each body has run once.
+// TestManyWorkers attaches forty workers with one slot each to one node, and kills the node while
+// each runs a task body. The node restarts, the workers reconnect, and each body has run once.
 func TestManyWorkers(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -18,12 +18,12 @@ func TestManyWorkers(t *testing.T) {
 	n := m.add()
 	m.ready()
 	began := time.Now()
-	for up := 0; up < manyWorkers; { // not all of their Pythons at once
+	for up := 0; up < manyWorkers; { // avoid starting all Python processes at once
 		for range 10 {
 			m.worker(n.host(), "--concurrency", "1")
 			up++
 		}
-		m.served(n, up)
+		m.awaitAgents(n, up)
 	}
 	t.Logf("%d workers were there after %s", manyWorkers, time.Since(began).Round(time.Millisecond))
 	runs := map[string]string{}
@@ -32,11 +32,11 @@ func TestManyWorkers(t *testing.T) {
 		runs[token] = m.submit(n, "single", token, "gate")
 	}
 	for token := range runs {
-		m.begun(token)
+		m.awaitStart(token)
 	}
-	n.killed()
+	n.hardKill()
 	n.start()
-	m.open("gate")
+	m.openGate("gate")
 	for token, run := range runs {
 		if got := m.value(n, run); got != `"`+token+`"` {
 			t.Errorf("the run of %s gave %s", token, got)

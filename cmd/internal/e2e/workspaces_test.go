@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestWorkspaces takes workspaces through their life on a mesh of three nodes: each command goes to
-// another node than the one that looks at what became of it.
+// TestWorkspaces takes workspaces through their life cycle on a mesh of three nodes. Each command
+// goes to one node, and its effect is checked through another.
 func TestWorkspaces(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -16,22 +16,22 @@ func TestWorkspaces(t *testing.T) {
 	m.workspace = "there are two"
 	n1, n2, n3 := m.add("--repo", "flows"), m.add("--repo", "flows"), m.add("--repo", "flows", "--workspace", "staging")
 	m.ready()
-	n1.said(`^Created workspace 'team/joe'\.\n$`, "workspaces", "create", "team/joe", "--base", "default")
-	n2.said(`^Name +Base\ndefault +\(None\)\nstaging +\(None\)\nteam/joe +default\n$`, "workspaces", "list")
-	n3.said(`^Archived workspace 'team/joe'\.\n$`, "workspaces", "archive", "-w", "team/joe")
-	n2.said(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
+	n1.expectCLI(`^Created workspace 'team/joe'\.\n$`, "workspaces", "create", "team/joe", "--base", "default")
+	n2.expectCLI(`^Name +Base\ndefault +\(None\)\nstaging +\(None\)\nteam/joe +default\n$`, "workspaces", "list")
+	n3.expectCLI(`^Archived workspace 'team/joe'\.\n$`, "workspaces", "archive", "-w", "team/joe")
+	n2.expectCLI(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
 	m.spacesPause(n1, n2)
 	run := m.spacesRerun(n1, n2, n3)
 	m.spacesRename(n1, n2, n3)
 	m.spacesArchive(n1, n2, n3, run)
 }
 
-// spacesPause: what is submitted during a pause begins at its end.
+// spacesPause checks that runs submitted during a pause start when it ends.
 func (m *mesh) spacesPause(n1, n2 *node) {
 	m.t.Helper()
-	n1.said(`^Paused workspace 'default'\.\n$`, "workspaces", "pause")
-	n2.said(`run: R\w+`, "submit", "flows/single", `"paused"`, `""`, "--no-wait")
-	n2.said(`^R\w+\n$`, "submit", "flows/single", `"meanwhile"`, `""`, "-w", "staging") // the other one goes on
+	n1.expectCLI(`^Paused workspace 'default'\.\n$`, "workspaces", "pause")
+	n2.expectCLI(`run: R\w+`, "submit", "flows/single", `"paused"`, `""`, "--no-wait")
+	n2.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"meanwhile"`, `""`, "-w", "staging") // the other workspace is not paused
 	if started, _ := m.counts(); started["paused"] != 0 || started["meanwhile"] != 1 {
 		m.t.Errorf("while paused the bodies that began were %v", started)
 	}
@@ -44,15 +44,15 @@ func (m *mesh) spacesPause(n1, n2 *node) {
 	if len(queue) != 1 {
 		m.t.Errorf("queue: %v", queue)
 	}
-	n2.said(`^Resumed workspace 'default'\.\n$`, "workspaces", "resume")
-	m.begun("paused")
+	n2.expectCLI(`^Resumed workspace 'default'\.\n$`, "workspaces", "resume")
+	m.awaitStart("paused")
 }
 
-// spacesRerun runs a step again in a workspace that inherits from its own. It gives the run.
+// spacesRerun reruns a step in a workspace that inherits from the step's own, and returns the run.
 func (m *mesh) spacesRerun(n1, n2, n3 *node) string {
 	m.t.Helper()
-	run := n1.said(`^R\w+\n$`, "submit", "flows/parent", `"p"`, `""`)
-	n2.said(`^`+run+`:1:2\n$`, "runs", "rerun", run+":1", "-w", "staging")
+	run := n1.expectCLI(`^R\w+\n$`, "submit", "flows/parent", `"p"`, `""`)
+	n2.expectCLI(`^`+run+`:1:2\n$`, "runs", "rerun", run+":1", "-w", "staging")
 	from := func(n *node, workspace string) map[string]*client.Execution {
 		doc := document[client.Run](n, "runs", "inspect", run, "--no-wait", "-w", workspace)
 		return doc.Steps[run+":1"].Executions
@@ -73,19 +73,20 @@ func (m *mesh) spacesRerun(n1, n2, n3 *node) string {
 	return run
 }
 
-// spacesRename: nodes serve on under the new name.
+// spacesRename checks that nodes keep serving a workspace under its new name.
 func (m *mesh) spacesRename(n1, n2, n3 *node) {
 	m.t.Helper()
-	n1.said(`^Updated workspace 'prod'\.\n$`, "workspaces", "update", "-w", "staging", "--name", "prod")
-	n2.said(`(?m)^prod +default$`, "workspaces", "list")
-	n3.said(`^R\w+\n$`, "submit", "flows/single", `"renamed"`, `""`, "-w", "prod")
-	n2.said(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "prod", "--name", "staging", "--no-base")
-	n1.said(`(?m)^staging +\(None\)$`, "workspaces", "list")
-	n2.said(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
+	n1.expectCLI(`^Updated workspace 'prod'\.\n$`, "workspaces", "update", "-w", "staging", "--name", "prod")
+	n2.expectCLI(`(?m)^prod +default$`, "workspaces", "list")
+	n3.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"renamed"`, `""`, "-w", "prod")
+	n2.expectCLI(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "prod", "--name", "staging", "--no-base")
+	n1.expectCLI(`(?m)^staging +\(None\)$`, "workspaces", "list")
+	n2.expectCLI(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
 }
 
-// spacesArchive: what runs is killed, nothing is accepted any more, the history stays, the name is
-// free, and the node that served it does so again when somebody creates it.
+// spacesArchive checks that archiving a workspace kills its executions, refuses new work, keeps the
+// history and frees the name. The node that served the workspace serves it again when it is
+// recreated.
 func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 	m.t.Helper()
 	if o := n1.cli("workspaces", "archive", "-o", "json"); o.status != 2 || !strings.Contains(o.stderr, `"details":{"workspaceId":"has_dependencies"}`) {
@@ -101,9 +102,9 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 			old = id
 		}
 	}
-	n1.said(`run: R\w+`, "submit", "flows/single", `"doomed"`, `"never"`, "-w", "staging", "--no-wait")
-	body := m.begun("doomed")
-	n2.said(`^Archived workspace 'staging'\.\n$`, "workspaces", "archive", "-w", "staging")
+	n1.expectCLI(`run: R\w+`, "submit", "flows/single", `"doomed"`, `"never"`, "-w", "staging", "--no-wait")
+	body := m.awaitStart("doomed")
+	n2.expectCLI(`^Archived workspace 'staging'\.\n$`, "workspaces", "archive", "-w", "staging")
 	if list := n1.cli("workspaces", "list"); strings.Contains(list.stdout, "staging") {
 		m.t.Errorf("after the archive: %s", list)
 	}
@@ -133,12 +134,12 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 		}
 		return ""
 	})
-	n1.said(`^Created workspace 'staging'\.\n$`, "workspaces", "create", "staging")
+	n1.expectCLI(`^Created workspace 'staging'\.\n$`, "workspaces", "create", "staging")
 	await(m.t, waitTimeout, func() string {
 		if o := n1.cli("manifests", "inspect", "-w", "staging"); !strings.Contains(o.stdout, "single(token, gate)") {
 			return "what the node serves is not registered in the new workspace: " + o.String()
 		}
 		return ""
 	})
-	n2.said(`^R\w+\n$`, "submit", "flows/single", `"again"`, `""`, "-w", "staging")
+	n2.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"again"`, `""`, "-w", "staging")
 }

@@ -8,7 +8,7 @@ import (
 func TestParseTime(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 12, 24, 17, 0, 0, 0, time.FixedZone("", 3600))
-	for text, want := range map[string][2]string{ // what was, and what is to come
+	for text, want := range map[string][2]string{ // as a past time, and as a future time
 		"2d":                   {"2026-12-22T17:00:00+01:00", "2026-12-26T17:00:00+01:00"},
 		"36h":                  {"2026-12-23T05:00:00+01:00", "2026-12-26T05:00:00+01:00"},
 		"1h30m":                {"2026-12-24T15:30:00+01:00", "2026-12-24T18:30:00+01:00"},

@@ -10,7 +10,8 @@ func read(text string) (Found, error) {
 	return Read([]byte(text), time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2028, 12, 31, 0, 0, 0, 0, time.UTC))
 }
 
-// file has events, which are separated by |, and their lines by spaces.
+// file returns a calendar file with the given events, which are separated by |, and their lines by
+// spaces.
 func file(events string) string {
 	events = strings.ReplaceAll(events, "|", " END:VEVENT BEGIN:VEVENT ")
 	return strings.ReplaceAll("BEGIN:VCALENDAR VERSION:2.0 X-WR-CALNAME:a BEGIN:VEVENT "+events+" END:VEVENT END:VCALENDAR ", " ", "\r\n")
@@ -46,7 +47,7 @@ func TestRead(t *testing.T) {
 		"dtstart;value=date:20270505 rrule:freq=yearly;count=2":                       "2027-05-05 2028-05-05",
 		"DTSTART:20270301 RRULE:FREQ=DAILY;COUNT=4 EXRULE:FREQ=WEEKLY;BYDAY=TU,WE":    "2027-03-01 2027-03-04",
 		"DTSTART:20270301T000000 DURATION:P1D RDATE;VALUE=PERIOD:20270401T000000/P2D": "2027-03-01 2027-04-01 2027-04-02",
-		// Events that are over do not matter.
+		// Past events are ignored.
 		"DTSTART:20150101 DTEND:20180101|DTSTART:20150102 DTEND:20140101|DTSTART:20270505": "2027-05-05",
 		// Versions, and events that only share their UID.
 		"UID:a SEQUENCE:0 DTSTART:20270302|UID:a SEQUENCE:1 DTSTART:20270309":                        "2027-03-09",
@@ -127,7 +128,7 @@ func TestSeveralCalendarsInAFile(t *testing.T) {
 	}
 }
 
-// Outlook gives zones names of its own, and defines them from 1601 on.
+// Outlook uses its own time zone names, and defines the zones from 1601 on.
 func TestZonesOfTheFile(t *testing.T) {
 	t.Parallel()
 	zone := strings.ReplaceAll("BEGIN:VTIMEZONE TZID:Eastern "+

@@ -16,18 +16,19 @@ import (
 
 const module = "github.com/coflux-mesh/coflux"
 
-// may is who may import whom: arrows point down only. A new package is a new row. A row that ends
-// with /... stands for all packages below. The sentence above a row says what the package does.
+// allowedImports lists the packages that each package may import. Dependencies point downward only.
+// Every new package needs a row. A row that ends with /... matches all packages below it. The
+// comment above a row describes the package.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
 	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
-	// errors, transport to ask the mesh about a damaged node, and trust to recognise tokens.
+	// errors, transport to query the mesh about a damaged node, and trust to recognise tokens.
 	"cmd/internal/daemon": {"node", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
-	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
+	// Sample data for developers: runs the scheduler and writes what a node would write.
 	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition"},
-	// Errors of commands, with hints.
+	// Command errors, with hints.
 	"cmd/internal/clierr": {"node/api/client"},
 	// Cancellable sleep and shared timeouts.
 	"cmd/internal/wait": nil,
@@ -43,7 +44,7 @@ var may = map[string][]string{
 	"cmd/internal/download": {"cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
 	"cmd/internal/deploy": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment"},
-	// The local folder in which a failed step is debugged.
+	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix": {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
 	// Parses crontabs and imports them as schedules.
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
@@ -54,41 +55,41 @@ var may = map[string][]string{
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
 	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/timezones"},
-	// The items of streams, for agents and workers.
+	// Stream items, for agents and workers.
 	"node/storage/streams": {"node/storage/archive", "node/internal/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
-	// How nodes ask each other, and find the leader.
+	// Requests between nodes, and leader discovery.
 	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype"},
-	// Which nodes are there, and how one leaves.
+	// Mesh membership and node removal.
 	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype"},
 	// An agent without a node.
 	"node/worker": {"node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The Python code that a node serves.
 	"node/code/modules": {"node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
-	// Keeps room for the state.
+	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock"},
-	// Backups, restoring, a mesh without its majority.
+	// Backup, restore, and recovery from the loss of quorum.
 	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/state", "node/apitype"},
-	// The secret of the mesh, tokens, certificates, joining.
+	// The mesh secret, tokens, certificates, joining.
 	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype"},
-	// Decides, and tells the agents.
+	// Makes decisions and sends them to the agents.
 	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs what the leader assigns.
 	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype"},
-	// What agents and the leader say to each other.
+	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler", "node/apitype"},
-	// How busy the machine is.
+	// Measures machine load.
 	"node/telemetry/machine": {"node/apitype"},
 	// Stages of executions, as clients see them.
 	"node/telemetry/trace": {"node/apitype"},
-	// Keeps a panic from ending the node.
+	// Keeps a panic from crashing the node.
 	"node/internal/panics": {"consensus/state"},
 	// For tests.
 	"node/testkit": {"node/wire", "consensus/transport", "consensus/state", "scheduler"},
-	// Tests alone.
+	// Contains only tests.
 	"node/testkit/simulation": nil,
 	// For tests.
 	"node/testkit/mutation": nil,
-	// Answers HTTP requests; bundle, environment: what a client can mend.
+	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
 	"node/api": {"node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
@@ -100,7 +101,7 @@ var may = map[string][]string{
 	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype"},
 	// Keeps older nodes from ignoring request fields.
 	"node/api/compat": nil,
-	// The web page.
+	// The web UI.
 	"node/ui": nil,
 	// The documentation.
 	"node/docs": {"node/text/suggest"},
@@ -108,95 +109,95 @@ var may = map[string][]string{
 	"node/docs/reference": nil,
 	// Checks values against JSON schemas.
 	"node/value/schema": {"node/internal/regex"},
-	// Finds the other nodes.
+	// Discovers the other nodes.
 	"node/mesh/gossip": nil,
 	// Lists of files.
 	"node/storage/asset": nil,
-	// Who did what.
+	// The audit log.
 	"node/api/audit": nil,
-	// The format and the places of backups.
+	// The format and locations of backups.
 	"node/storage/backup": {"node/storage/s3"},
-	// Which files of a folder or a bucket are new.
+	// Detects new files in a directory or bucket.
 	"node/storage/filescan": {"node/storage/s3", "consensus/state"},
 	// Packed code of a deployment.
 	"node/code/bundle": nil,
 	// Python environments of deployments.
 	"node/code/environment": {"node/text/decode", "pyexec/interpreter"},
-	// Buckets.
+	// S3 buckets.
 	"node/storage/s3":        nil,
 	"node/storage/s3/s3test": nil,
-	// Values and files by their hash.
+	// Content-addressed values and files.
 	"node/storage/blob": {"node/internal/clock"},
 	// Finished runs on disk.
 	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock"},
-	// Sums of what runs have used.
+	// Totals of the resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
-	// Values and calls on one line.
+	// One-line previews of values and calls.
 	"node/value/preview": {"consensus/state"},
 	// Log lines on the disk of one node.
 	"node/telemetry/journal": {"node/internal/regex", "node/text/escape"},
-	// Figures of executions for Prometheus.
+	// Execution metrics for Prometheus.
 	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
 	"node/telemetry/notify": {"scheduler", "node/text/escape"},
 	// Binds arguments to the parameters of workflows.
 	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler"},
-	// Logins with a provider.
+	// OpenID Connect logins.
 	"node/api/openid":   nil,
 	"node/api/webhook":  nil,
 	"node/value/render": {"node/text/escape", "node/apitype"},
-	// Regular expressions that cannot take long.
+	// Regular expressions with bounded running time.
 	"node/internal/regex": nil,
-	// Carries log lines to the journals of several nodes, and reads them all.
+	// Replicates log lines to the journals of several nodes, and reads from all of them.
 	"node/telemetry/logs": {"consensus/state", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/internal/dedupe"},
-	// Copies, repair and garbage collection of blobs.
+	// Replication, repair and garbage collection of blobs.
 	"node/storage/blob/maintenance": {"consensus/state", "scheduler", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/storage/s3"},
-	// Time, and pauses that end.
+	// Clocks and cancellable sleep.
 	"node/internal/clock": nil,
-	// Ids that were seen lately.
+	// Recently seen IDs.
 	"node/internal/dedupe": nil,
-	// What somebody may have meant.
+	// "Did you mean" suggestions.
 	"node/text/suggest": nil,
-	// Texts that people give.
+	// Decodes text that users provide.
 	"node/text/decode": nil,
 	// Encrypts secrets.
 	"node/secret/vault": nil,
 	// Makes invisible characters visible.
 	"node/text/escape": nil,
-	// Hides secrets in texts.
+	// Masks secrets in strings.
 	"node/secret/mask": nil,
-	// The rules: what happens to runs.
+	// The scheduling rules for runs.
 	"scheduler": {"consensus/state", "scheduler/cron", "scheduler/holidays"},
-	// Times of schedules.
+	// Computes the due times of schedules.
 	"scheduler/cron":      {"scheduler/timezones"},
 	"scheduler/timezones": nil,
 	"scheduler/holidays":  nil,
-	// Raft and its members.
+	// Raft and cluster membership.
 	"consensus": {"consensus/logstore", "consensus/transport", "consensus/state"},
-	// Raft's log on disk, which names damage.
+	// The on-disk Raft log, with corruption detection.
 	"consensus/logstore": nil,
 	// Connections between the nodes of a mesh.
 	"consensus/transport": {"consensus/trust"},
 	// Certificates and tokens, also for clients.
 	"consensus/trust": nil,
-	// A network in memory, for tests.
+	// An in-memory network for tests.
 	"consensus/memnet": nil,
 	// The tables.
 	"consensus/state": nil,
-	// Runs Python functions in processes of their own.
+	// Runs Python functions in separate processes.
 	"pyexec": {"pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine"},
-	// Starts and ends these processes, and outlives a node that hangs.
+	// Starts and stops task processes, and outlives a node that hangs.
 	"pyexec/supervisor": {"pyexec/confine"},
-	// What they may do: their user and their limits.
+	// Confines task processes: their user and resource limits.
 	"pyexec/confine": nil,
-	// Finds Python, and installs our package for it.
+	// Finds Python and installs the SDK for it.
 	"pyexec/interpreter": {"pyexec/sdk"},
-	// The package for Python.
+	// The Python SDK.
 	"pyexec/sdk": nil,
 	// For tests.
 	"pyexec/testpython": nil,
 
-	// Tests that play histories against the scheduler.
+	// Simulation tests of the scheduler.
 	"scheduler/simulation": nil,
 }
 
@@ -214,7 +215,7 @@ func (s source) at(pos token.Pos) string {
 
 func (s source) test() bool { return strings.HasSuffix(s.name, "_test.go") }
 
-// sources parses every Go file below the repository's top.
+// sources parses every Go file in the repository.
 func sources(t *testing.T) []source {
 	t.Helper()
 	root := filepath.Join("..", "..", "..")
@@ -265,7 +266,7 @@ func covers(row, dir string) bool {
 	return row == dir
 }
 
-// row finds the row of a package; an exact one comes first.
+// row returns the allowed imports of a package. An exact match takes precedence.
 func row(dir string) (allowed []string, ok bool) {
 	if allowed, ok := may[dir]; ok {
 		return allowed, true
@@ -297,7 +298,7 @@ func TestLayers(t *testing.T) {
 			continue
 		}
 		if s.test() {
-			continue // tests may look where they like
+			continue // tests may import anything
 		}
 		for _, p := range imports(s) {
 			ours, found := strings.CutPrefix(p, module+"/")
@@ -321,7 +322,7 @@ func TestLayers(t *testing.T) {
 	}
 }
 
-// The table itself must not go round in circles.
+// The table itself must have no cycles.
 func TestTheTablePointsDown(t *testing.T) {
 	t.Parallel()
 	var climb func(dir string, above []string)

@@ -7,20 +7,20 @@ import (
 	"testing"
 )
 
-// pure are the packages whose results depend on their arguments alone: the clock and chance come in
-// by one door, as arguments.
+// pure lists the packages whose results depend only on their arguments. Time and randomness are
+// passed in as arguments too.
 var pure = []string{"scheduler", "consensus/state"}
 
-// notPure must not be imported there.
+// notPure lists the packages that pure packages must not import.
 var notPure = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}
 
-// joined are files there that may start a goroutine, because it has ended when their functions
-// return and changes no result.
+// joined lists the files in pure packages that may start a goroutine, because it exits before their
+// functions return and affects no result.
 var joined = []string{"consensus/state/snapshot.go"}
 
-// allowedOf are all that may be used of a package there; others of it read the clock or global
-// chance.
-var allowedOf = map[string][]string{
+// allowedNames lists the names that pure packages may use from each of these packages. The other
+// names read the clock or the global random source.
+var allowedNames = map[string][]string{
 	"time":         {"Duration", "Time", "Millisecond", "Second", "Minute", "Hour", "UnixMilli", "Unix", "Parse", "DateOnly", "Weekday", "Saturday", "Sunday"},
 	"math/rand/v2": {"Rand", "New", "NewPCG", "NewChaCha8", "Source"},
 }
@@ -31,12 +31,12 @@ func TestPurePackages(t *testing.T) {
 		if s.test() || !slices.Contains(pure, s.dir) {
 			continue
 		}
-		names := map[string][]string{} // of an import in this file -> what may be used of it
+		names := map[string][]string{} // import name in this file -> allowed names
 		for _, p := range imports(s) {
 			if slices.Contains(notPure, p) {
 				t.Errorf("%s/%s imports %s: its results depend on their arguments alone", s.dir, s.name, p)
 			}
-			if allowed, ok := allowedOf[p]; ok {
+			if allowed, ok := allowedNames[p]; ok {
 				names[importName(s, p)] = allowed
 			}
 		}

@@ -11,17 +11,17 @@ import (
 )
 
 var (
-	// reference names a document of the repository, and perhaps the numbers of sections or items in
-	// it.
+	// reference matches the name of a document in the repository, with optional section or item
+	// numbers.
 	reference = regexp.MustCompile(`((?:\.\./|[a-z]+/)*[A-Z]+\.md)(?: (\d+)(?:(?:,| and) (\d+))?)?`)
-	// elsewhere is how documents outside of the repository were once cited.
-	elsewhere = regexp.MustCompile(`\b(rules|semantics|invariants?|adapter-protocol|http-api|cli|style|architecture)(\.md)? \(?[A-Z]?\d`)
-	// test is the name of a Go test in a document.
+	// externalReference matches the former way of citing documents outside the repository.
+	externalReference = regexp.MustCompile(`\b(rules|semantics|invariants?|adapter-protocol|http-api|cli|style|architecture)(\.md)? \(?[A-Z]?\d`)
+	// test matches the name of a Go test in a document.
 	test = regexp.MustCompile("`(Test[A-Z][A-Za-z0-9]*)`")
 )
 
-// texts reads the files of the repository in which people explain something, by their paths from
-// its top.
+// texts returns the contents of the files that contain prose, keyed by their paths from the
+// repository root.
 func texts(t *testing.T) map[string]string {
 	t.Helper()
 	root, all := filepath.Join("..", "..", ".."), map[string]string{}
@@ -46,7 +46,7 @@ func texts(t *testing.T) map[string]string {
 	return all
 }
 
-// TestReferencesResolve: a reader who has only the repository can follow each reference in it.
+// Every reference in the repository can be followed with only the repository at hand.
 func TestReferencesResolve(t *testing.T) {
 	t.Parallel()
 	all, tests := texts(t), map[string]bool{}
@@ -61,15 +61,15 @@ func TestReferencesResolve(t *testing.T) {
 		if name == "cmd/internal/layers/references_test.go" || name == "CHANGELOG.md" {
 			continue
 		}
-		if found := elsewhere.FindString(text); found != "" {
+		if found := externalReference.FindString(text); found != "" {
 			t.Errorf("%s cites %q, which is not in the repository: say the reason, or put the rule into a RULES.md", name, found)
 		}
 		for _, m := range reference.FindAllStringSubmatch(text, -1) {
 			document, ok := all[strings.TrimPrefix(filepath.ToSlash(filepath.Join(filepath.Dir(name), m[1])), "./")]
 			if !ok {
-				document, ok = all[m[1]] // from the top
+				document, ok = all[m[1]] // relative to the root
 			}
-			if !ok && (strings.HasSuffix(name, ".go") || strings.Contains(text, "]("+m[1])) { // a text may speak of "the DESIGN.md of each package"
+			if !ok && (strings.HasSuffix(name, ".go") || strings.Contains(text, "]("+m[1])) { // prose may mention "the DESIGN.md of each package"
 				t.Errorf("%s refers to %s, which does not exist there", name, m[1])
 			}
 			for _, number := range m[2:] {

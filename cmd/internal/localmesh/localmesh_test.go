@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
 )
 
-// TestMain lets this test binary be a node: meshes run the program that starts them.
+// TestMain lets the test binary act as a node, because a mesh runs the executable that starts it.
 func TestMain(m *testing.M) {
 	if supervisor.Main() {
 		return
@@ -58,8 +58,7 @@ func start(t *testing.T, cfg Config) *Mesh {
 	return m
 }
 
-// TestTakenPort: a port that another program takes at the last moment costs a mesh nothing but
-// time.
+// If another program takes a port at the last moment, the mesh is only delayed.
 func TestTakenPort(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -118,7 +117,7 @@ func TestMeshComesUpAndGoes(t *testing.T) {
 func TestReadyTellsWhyNot(t *testing.T) {
 	t.Parallel()
 	broken := module(t, "import no_such_module\n")
-	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{broken}, Reload: true}) // else the node ends
+	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{broken}, Reload: true}) // without Reload the node exits
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
 		t.Errorf("a module that nobody requires: %v", err)
 	}
@@ -153,7 +152,7 @@ func TestPorts(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	taken := l.Addr().(*net.TCPAddr).Port
-	if _, err := choosePorts(Config{BasePort: taken - 4}, 1); err == nil || !strings.Contains(err.Error(), "is not free") { // another program may have one beside it
+	if _, err := choosePorts(Config{BasePort: taken - 4}, 1); err == nil || !strings.Contains(err.Error(), "is not free") { // another program may hold an adjacent port
 		t.Errorf("a taken port: %v", err)
 	}
 	p, err := choosePorts(Config{}, 0)

@@ -23,8 +23,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
 
-// These tests compile nothing: a script stands in for Go. .ci/install and .ci/packages use the real
-// one.
+// These tests compile nothing: a script replaces the go command. .ci/install and .ci/packages use
+// the real one.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../../.."); err != nil {
 		panic(err)
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// buildsPrograms is a Go whose programs are scripts.
+// buildsPrograms is a fake go command that writes scripts in place of binaries.
 const buildsPrograms = `while [ "$1" != -o ]; do shift; done
 dir=$2; shift 2; mkdir -p "$dir"
 for package; do
@@ -40,7 +40,7 @@ for package; do
 	printf '#!/bin/sh\necho built for %s\n' "$GOOS/$GOARCH" >"$dir/${package##*/}"
 done`
 
-// fakeGo returns a directory with a program go.
+// fakeGo returns a directory with an executable named go that runs script.
 func fakeGo(t *testing.T, script string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -50,8 +50,8 @@ func fakeGo(t *testing.T, script string) string {
 	return dir
 }
 
-// released runs the command, and returns the directory that it has written.
-func released(t *testing.T, args ...string) string {
+// runRelease runs the release command and returns its output directory.
+func runRelease(t *testing.T, args ...string) string {
 	t.Helper()
 	t.Setenv("PATH", fakeGo(t, buildsPrograms)+":"+os.Getenv("PATH"))
 	out := t.TempDir()
@@ -68,10 +68,10 @@ func names(dir string) []string {
 
 func TestPlatforms(t *testing.T) {
 	here := "coflux-" + version.Release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"
-	if got := names(released(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", here, "install.sh"}) {
+	if got := names(runRelease(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", here, "install.sh"}) {
 		t.Errorf("by default: %v", got)
 	}
-	out := released(t, "--all", "--only", "wheel,archive")
+	out := runRelease(t, "--all", "--only", "wheel,archive")
 	check := exec.Command("sha256sum", "--check", "SHA256SUMS")
 	check.Dir = out
 	if said, err := check.CombinedOutput(); err != nil || strings.Count(string(said), ": OK") != 2*len(platforms)+1 {
@@ -121,7 +121,7 @@ func TestInterruptLeavesNothing(t *testing.T) {
 
 func TestWheel(t *testing.T) {
 	base := "coflux_node-" + pythonVersion(version.Release)
-	w, err := zip.OpenReader(filepath.Join(released(t, "--only", "wheel", "--platform", "windows/amd64"), base+"-py3-none-win_amd64.whl"))
+	w, err := zip.OpenReader(filepath.Join(runRelease(t, "--only", "wheel", "--platform", "windows/amd64"), base+"-py3-none-win_amd64.whl"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestNotes(t *testing.T) {
 }
 
 func TestInstallScript(t *testing.T) {
-	dist := released(t, "--all", "--only", "archive")
+	dist := runRelease(t, "--all", "--only", "archive")
 	server := httptest.NewServer(http.FileServer(http.Dir(dist)))
 	defer server.Close()
 	expect := func(programs int, want string, args ...string) {
@@ -201,7 +201,7 @@ func TestInstallScript(t *testing.T) {
 		expect(0, "downloads need curl or wget", "--from", server.URL)
 	}
 	expect(0, "SHA256SUMS cannot be read", "--from", t.TempDir())
-	expect(0, "lists no archive for this machine", "--from", released(t, "--platform", "windows/amd64"))
+	expect(0, "lists no archive for this machine", "--from", runRelease(t, "--platform", "windows/amd64"))
 	expect(0, "go.mod cannot be written", "--to", "go.mod")
 	expect(0, "--from needs a value", "--from")
 	expect(0, "--form is not understood", "--form", dist)
@@ -217,7 +217,7 @@ func TestInstallScript(t *testing.T) {
 	expect(0, "several versions")
 }
 
-// What pip shows if the backend cannot build.
+// Checks the message that pip shows if the backend cannot build.
 func TestBackendSaysWhatIsMissing(t *testing.T) {
 	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// Below a step are the streams that it writes and the checkpoints that it keeps.
+// A step's streams and checkpoints are shown below it.
 func TestTreeOfStreams(t *testing.T) {
 	t.Parallel()
 	step := &client.Step{StepNumber: 1, Executions: map[string]*client.Execution{"1": {ExecutionID: "R1:1:1"}}}

@@ -12,8 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestTreeShowsProgress: a running execution shows its metrics that are progress, one that is over
-// none.
+// A running execution shows its progress metrics. A finished one shows none.
 func TestTreeShowsProgress(t *testing.T) {
 	t.Parallel()
 	metrics := `"metrics":{"progress":{"progress":true,"upper":8},"epochs":{"progress":true,"lower":10,"upper":20},"loss":{"upper":1},"endless":{"progress":true}}`

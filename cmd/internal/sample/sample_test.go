@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The sample has what its description promises.
+// The sample contains what its description promises.
 func TestSampleIsLively(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("slow: runs with COFLUX_SLOW=1")

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A long line of a tree goes on below itself, with its styles.
+// A long line of a tree wraps with indentation and keeps its styles.
 func TestLinesFit(t *testing.T) {
 	t.Parallel()
 	l := Line{Plain("  "), Red("✗ "), Bold("web/read_page"), Plain(" × 5000"), Dim("  4994 done, 6 failed"), Red("  HTTPError: 404 for this page")}

@@ -43,7 +43,7 @@ func TestLog(t *testing.T) {
 		}
 	}
 
-	// A flood of refusals displaces no change, and takes no more room than two files.
+	// A flood of refusals evicts no change, and takes no more space than two files.
 	for i := range 100 {
 		add(int64(10+i), "eve", "unauthorized")
 	}
@@ -60,7 +60,7 @@ func TestLog(t *testing.T) {
 		t.Errorf("there are %v", files)
 	}
 
-	// A line that was cut stays alone.
+	// A truncated line is not joined with the next one.
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -82,8 +82,8 @@ func TestLog(t *testing.T) {
 	}
 }
 
-// BenchmarkRead looks for the last requests of everybody, and for those of somebody who made none,
-// in a full log.
+// BenchmarkRead queries a full log for the latest requests of all users, and of a user who made
+// none.
 func BenchmarkRead(b *testing.B) {
 	l, err := Open(b.TempDir())
 	if err != nil {

@@ -47,8 +47,8 @@ func TestWrap(t *testing.T) {
 	}
 }
 
-// The vectors that the Python package is tested with: what other programs send has the form and the
-// key that the same Argument has in a call from Python.
+// Uses the Python package's test vectors: an argument from another program has the same form and
+// key as in a call from Python.
 func TestVectorsFromOutside(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")
@@ -108,7 +108,7 @@ func decodeExact(t *testing.T, text []byte) (v any) {
 	return v
 }
 
-// FuzzWrap: what comes out is JSON without plain objects, and means what went in.
+// The output is JSON without plain objects, and is equivalent to the input.
 func FuzzWrap(f *testing.F) {
 	for _, seed := range []string{`1`, `{"a":[1.0,{"b":null}]}`, `"\ud800"`, `[[{}]]`, `{"a":1,"a":2}`, `{`, ` {"é" : "\"}" } `} {
 		f.Add(seed)

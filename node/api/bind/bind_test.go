@@ -17,7 +17,7 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 		parameters []apitype.Parameter
 		given      string
 		named      string // name=JSON
-		want       string // or the beginning of the refusal
+		want       string // or a prefix of the refusal
 	}{
 		{[]apitype.Parameter{item, who}, "7", "", "7"},
 		{[]apitype.Parameter{item, who}, "7", `who="Joe"`, `7 "Joe"`},
@@ -61,7 +61,7 @@ func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
 	const order = `{"anyOf":[{"type":"object","properties":{"sku":{"type":"string"},"price":{"type":"number"},
 		"days":{"type":"object","additionalProperties":{"type":"integer"},"propertyNames":{"type":"string","format":"date"}}},
 		"required":["sku"],"additionalProperties":false},{"type":"null"}]}`
-	for _, c := range []struct{ schema, given, want string }{ // "" = fits
+	for _, c := range []struct{ schema, given, want string }{ // want is "" if the value is valid
 		{`{"type":"boolean"}`, `false`, ""},
 		{`{"type":"boolean"}`, `"False"`, `true or false, not "False"`},
 		{`{"type":"integer"}`, `"abc"`, `a whole number, not "abc"`},

@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// roundTrips answers the n-th request (from 1).
+// roundTrips is a RoundTripper that answers the nth request (from 1) by calling f.
 type roundTrips struct {
 	n     int
 	reqs  []string // bodies
@@ -115,8 +115,7 @@ func TestSubmitEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// TestSubmitTellsTheRefusal: a context that ends in the middle of an attempt does not hide what the
-// node said.
+// A context that ends in the middle of an attempt does not hide the node's refusal.
 func TestSubmitTellsTheRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
@@ -155,7 +154,7 @@ func TestDialPatience(t *testing.T) {
 	})
 }
 
-// A node whose process is suspended takes the connection and says nothing.
+// A node whose process is suspended accepts the connection but never responds.
 func TestSilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {

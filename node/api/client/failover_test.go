@@ -17,8 +17,8 @@ import (
 const threeNodes = `{"nodes":[{"http":"a:1","state":"alive","self":true},{"http":"b:1","state":"alive"},{"http":"c:1","state":"alive"},
 	{"http":"d:1","state":"gone"},{"http":"e:1","state":"alive","role":"other mesh"},{"http":"","state":"alive"}]}`
 
-// One node of the three answers a submission, whatever is wrong with the others. It always has the
-// same request id.
+// One of three nodes answers a submission, however the others fail. The request ID is the same in
+// every attempt.
 func TestAnotherNodeIsAsked(t *testing.T) {
 	for name, answers := range map[string]func(r *http.Request) (*http.Response, error){
 		"dead":      func(*http.Request) (*http.Response, error) { return nil, errRefused },
@@ -64,7 +64,7 @@ func TestAnotherNodeIsAsked(t *testing.T) {
 	}
 }
 
-// A node without a majority says more than that the others are off.
+// The error of a node without a quorum is more informative than the others being unreachable.
 func TestTheRefusalOfTheOnlyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
@@ -96,7 +96,7 @@ func TestTheRefusalOfTheOnlyNode(t *testing.T) {
 	})
 }
 
-// What must not be done twice is sent to another node only if the first one cannot have got it.
+// A non-idempotent request is sent to another node only if the first cannot have received it.
 func TestWhatIsNotRepeated(t *testing.T) {
 	for _, c := range []struct {
 		fails error
@@ -116,7 +116,7 @@ func TestWhatIsNotRepeated(t *testing.T) {
 	}
 }
 
-// A mesh that has answered before is waited for: it may be starting again.
+// The client waits for a mesh that has responded before, because it may be restarting.
 func TestAMeshThatAnswersLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -137,7 +137,7 @@ func TestAMeshThatAnswersLater(t *testing.T) {
 	})
 }
 
-// Reads and streams wait for a mesh that has answered before, but not forever.
+// Reads and streams wait for a mesh that has responded before, but not forever.
 func TestPatience(t *testing.T) {
 	for _, tt := range []struct {
 		away time.Duration
@@ -173,7 +173,7 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// An event stream goes on at another node.
+// An event stream resumes on another node.
 func TestStreamsMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {

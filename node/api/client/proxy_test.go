@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// Which requests go through a proxy is decided without any connection.
+// Proxy selection needs no connection.
 func TestProxyFor(t *testing.T) {
 	t.Parallel()
 	transport := &http.Transport{Proxy: proxyFor(&httpproxy.Config{HTTPProxy: "http://joe:secret@proxy.example:3128", HTTPSProxy: "http://proxy.example:3128",

@@ -11,20 +11,20 @@ import (
 
 const published = `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik"}]}`
 
-// TestDiscovery: an issuer that publishes nothing but its keys is one, but not an address under
-// which no token is made, nor a provider that is out of order.
+// Discovery accepts an issuer that publishes only its keys. It refuses a URL under which no tokens
+// are issued, and a provider that is unavailable.
 func TestDiscovery(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		status int
-		text   string // %[1]s is the address that was given
-		want   string // in the error, "" for none
+		text   string // %[1]s is the configured URL
+		want   string // a substring of the error; "" for no error
 	}{
 		"a provider":      {200, `{"issuer":"%[1]s","jwks_uri":"%[1]s/.well-known/jwks.json"}`, ""},
 		"only keys":       {404, "not found", ""},
 		"keys and a page": {200, "<html>", ""},
 		"keys and JSON":   {200, `{"error":"no such page"}`, ""},
-		// The issuers of Auth0 end with a slash.
+		// Auth0's issuer URLs end with a slash.
 		"a missing slash": {200, `{"issuer":"%[1]s/","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "calls itself %[1]s/: use exactly that address"},
 		"another name":    {200, `{"issuer":"https://login.example.com","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "calls itself https://login.example.com: use"},
 		"out of order":    {503, "come back later", "/.well-known/openid-configuration answers 503 Service Unavailable"},

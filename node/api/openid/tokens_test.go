@@ -2,8 +2,8 @@ package openid
 
 import "testing"
 
-// TestUnverifiedAddress: an address counts only if neither the token nor what the provider says
-// besides calls it unverified.
+// An email address counts only if neither the token nor the provider's additional claims mark it as
+// unverified.
 func TestUnverifiedAddress(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

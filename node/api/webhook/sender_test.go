@@ -18,8 +18,8 @@ func headerOf(pairs ...string) http.Header {
 	return h
 }
 
-// The official SDKs made the signatures of Stripe (stripe 17.2), Slack (slack_sdk 3.53) and Svix
-// (svix 2.9), and accepted that of Shopify (@shopify/shopify-api 13.1).
+// The official SDKs generated the signatures for Stripe (stripe 17.2), Slack (slack_sdk 3.53) and
+// Svix (svix 2.9), and accepted the one for Shopify (@shopify/shopify-api 13.1).
 func TestSignaturesOfPresets(t *testing.T) {
 	t.Parallel()
 	const (
@@ -69,7 +69,7 @@ func TestSignaturesOfPresets(t *testing.T) {
 		}
 	}
 
-	// An expired signature is of no use with a new timestamp, or under another scheme.
+	// An expired signature cannot be reused with a new timestamp or under another scheme.
 	stripe := Sender{Preset: "stripe"}
 	if authenticate(stripe, headerOf("Stripe-Signature", "t=1614268930,"+ofStripe), secret, body, time.Hour) == nil {
 		t.Error("the timestamp is not covered by the signature")

@@ -17,7 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// project writes files; one whose content begins with "-> " is a link.
+// project writes files to a temporary directory. Content that begins with "-> " creates a symlink.
 func project(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -58,7 +58,7 @@ func TestWhatBelongsIntoABundle(t *testing.T) {
 		dir := project(t, shop)
 		if withGit {
 			git(t, dir, "init", "-q")
-			git(t, dir, "add", "-f", "shop.py", "data/big.csv") // tracked, whatever .gitignore says
+			git(t, dir, "add", "-f", "shop.py", "data/big.csv") // tracked despite .gitignore
 			if err := os.WriteFile(filepath.Join(dir, "deleted.py"), nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -120,7 +120,7 @@ func TestABundleComesBackAsItWas(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(to, "folder", "a.py")); err != nil || string(text) != "a" {
 		t.Errorf("through a link: %q %v", text, err)
 	}
-	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // for every user
+	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // readable by every user
 		if info, err := os.Stat(filepath.Join(to, name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s: %v %v, want %v", name, info.Mode(), err, want)
 		}
@@ -145,7 +145,7 @@ func TestABundleComesBackAsItWas(t *testing.T) {
 	}
 }
 
-// TestABundleOfTar: clients may make bundles with the program tar, which names directories, too.
+// Clients may create bundles with tar, which also writes entries for directories.
 func TestABundleOfTar(t *testing.T) {
 	dir := project(t, map[string]string{"shop.py": "import coflux", "lib/a.py": "a", "within": "-> lib/a.py"})
 	packed, err := exec.Command("tar", "-C", dir, "-c", ".").Output()
@@ -258,7 +258,7 @@ func TestAProjectInAnIgnoredDirectory(t *testing.T) {
 	}
 }
 
-// Nodes do not have what lies beside a project, so the files behind links are packed.
+// Nodes have no files from outside the project, so the targets of such links are packed.
 func TestLinksOutOfAProject(t *testing.T) {
 	t.Parallel()
 	beside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/within": "-> money.py", "common/gone": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})

@@ -11,8 +11,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// FuzzUnpack unpacks whatever a client sends as a tar: it is written as a whole or not at all,
-// nothing is written beside it, and what is wrong with it is said of the bundle.
+// FuzzUnpack unpacks arbitrary tar data. It is written completely or not at all, nothing is written
+// outside the directory, and errors are attributed to the bundle.
 func FuzzUnpack(f *testing.F) {
 	for _, heads := range [][]tar.Header{
 		{{Typeflag: tar.TypeReg, Name: "a.py", Size: 3, Mode: 0o644}, {Typeflag: tar.TypeSymlink, Name: "b", Linkname: "a.py"}},

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Wheels of a private registry are downloaded with the login that uv would use, wherever that
-// stands. No other host gets it.
+// Wheels from a private registry are downloaded with the credentials that uv would use, wherever
+// they are configured. No other host receives them.
 func TestWheelsOfPrivateRegistries(t *testing.T) {
 	content := []byte("a wheel")
 	sum := sha256.Sum256(content)
@@ -67,7 +67,7 @@ func TestWheelsOfPrivateRegistries(t *testing.T) {
 			if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 				t.Error(err)
 			}
-			if c.files["netrc"] == "" { // which names hosts without ports
+			if c.files["netrc"] == "" { // netrc names hosts without ports
 				w.Sources = []string{other.URL}
 				_ = w.Download(t.Context(), to)
 			}

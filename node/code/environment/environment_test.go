@@ -145,8 +145,8 @@ func TestAFileThatRequirementsNameCounts(t *testing.T) {
 	}
 }
 
-// What only the build of a project can tell may stand in other files, and a change there is a
-// change of the packages.
+// Dependencies that only a build can determine may be declared in other files, so a change to those
+// files counts as a change of the packages.
 func TestFilesThatABuildReadsCount(t *testing.T) {
 	t.Parallel()
 	dir, locks := t.TempDir(), map[string]bool{}

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// wheel writes a package with one file beside what every wheel has.
+// wheel writes a wheel with one file in addition to the standard metadata.
 func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(dir, name+"-"+version+"-"+tags+".whl"))
@@ -47,8 +47,8 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 	}
 }
 
-// TestTheRealToolsMakeEnvironments chooses packages with the real uv, from a folder instead of a
-// registry, and installs them as a node does.
+// TestTheRealToolsMakeEnvironments resolves packages with the real uv, from a directory instead of
+// a registry, and installs them as a node does.
 func TestTheRealToolsMakeEnvironments(t *testing.T) {
 	tools := os.Getenv("COFLUX_TEST_TOOLS")
 	if tools == "" {
@@ -154,7 +154,7 @@ func TestTheRealToolsMakeEnvironments(t *testing.T) {
 		}
 		return fmt.Errorf("there is no blob %s", key)
 	}
-	var user *confine.User // that of this process
+	var user *confine.User // nil means the current user
 	dir := filepath.Join(t.TempDir(), "environments")
 	if _, err := Prepare(t.Context(), base, user, text, dir, fetch); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
 		t.Errorf("without a blob: %v", err)

@@ -10,8 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A workflow is about to be there while its module is imported, and until the session has declared
-// it.
+// A workflow is pending while its module is being imported and until the session has declared it.
 func TestAboutToOffer(t *testing.T) {
 	t.Parallel()
 	flow := func(module, name string) state.Class {
@@ -40,8 +39,8 @@ func TestAboutToOffer(t *testing.T) {
 	}
 }
 
-// What could not be registered is refused when its module is imported, so the last good code and
-// its schedules stay.
+// A definition that could not be registered is refused at import, so the last good code and its
+// schedules remain.
 func TestRegistrable(t *testing.T) {
 	t.Parallel()
 	flow := func(schedule string, parameters ...pyexec.Parameter) pyexec.Target {
@@ -63,7 +62,7 @@ func TestRegistrable(t *testing.T) {
 	}
 }
 
-// What nodes say of a workflow that they do not offer.
+// Checks what nodes report about a workflow that they do not offer.
 func TestLacks(t *testing.T) {
 	t.Parallel()
 	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Plain: []string{"jobs.deco/main"}}}}

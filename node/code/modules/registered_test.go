@@ -11,16 +11,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A definition that the node cannot read is refused, and the log has the stack.
+// A definition that causes a panic is refused, and the stack is logged.
 func TestPanicAtADefinition(t *testing.T) {
-	log, said := testkit.Logger()
+	log, logged := testkit.Logger()
 	err := recoverCheck(log, func(pyexec.Target) error { panic("planted") })(pyexec.Target{Module: "m", Name: "f"})
-	if err == nil || !strings.Contains(said.String(), "m/f") || !strings.Contains(said.String(), "TestPanicAtADefinition") {
-		t.Errorf("%v, the log has %s", err, said)
+	if err == nil || !strings.Contains(logged.String(), "m/f") || !strings.Contains(logged.String(), "TestPanicAtADefinition") {
+		t.Errorf("%v, the log has %s", err, logged)
 	}
 }
 
-// Whatever a module declares, the node accepts it or says what is wrong.
+// Whatever a module declares, the node accepts it or returns an error.
 func FuzzDefinition(f *testing.F) {
 	for _, text := range []string{
 		`{"module":"m","name":"f","type":"workflow","parameters":[{"name":"a","default":"1","schema":{"type":"integer"}}],"schedule":{"cron":"0 0 1 11 *"}}`,
@@ -42,8 +42,8 @@ func FuzzDefinition(f *testing.F) {
 	})
 }
 
-// What the first format registered has its options in the definition alone. They are added before
-// anything is submitted.
+// Workflows registered in the first format have their options only in the definition. The options
+// are added before anything is submitted.
 func TestAddOptions(t *testing.T) {
 	store := state.New()
 	scratch := store.Scratch()

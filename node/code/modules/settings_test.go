@@ -9,12 +9,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 )
 
-// What is kept in the state is a matter of size, which the configuration sets.
+// A configurable size threshold determines which values are stored inline in the state.
 func TestTheThresholdOfBlobs(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		config Settings
-		size   int // the largest that is no blob
+		size   int // the largest inline value
 	}{{Settings{}, 0}, {Settings{Adapter: []string{"x"}}, 100}, {Settings{Adapter: []string{"x"}, BlobThreshold: 7}, 7}, {Settings{BlobThreshold: agent.MaxInline}, agent.MaxInline}} {
 		if got := c.config.Threshold(); got != c.size {
 			t.Errorf("%+v: the threshold is %d, want %d", c.config, got, c.size)
@@ -28,8 +28,8 @@ func TestTheThresholdOfBlobs(t *testing.T) {
 	}
 }
 
-// Deployed code brings its own path, so a directory of --path that is missing holds up only a node
-// with modules of its own.
+// Deployed code has its own path, so a missing --path directory blocks only a node with modules of
+// its own.
 func TestAMissingPath(t *testing.T) {
 	t.Parallel()
 	for _, repos := range [][]string{nil, {"shop"}} {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Code that was being taken over when a node ended is suspect: new code for a while, old code after
-// a second time, none after an orderly stop or a start of the machine.
+// Code that was being taken over when a node died is suspect: new code for a while, and old code
+// after a second time. No code is suspect after a clean stop or a reboot.
 func TestSuspectCode(t *testing.T) {
 	dir := t.TempDir()
 	start := func(boot string) *takeovers {
@@ -55,8 +55,8 @@ func TestSuspectCode(t *testing.T) {
 	}
 }
 
-// Nodes that are killed while they start take over all code at that moment. What they have served
-// before is not to blame, however new it is.
+// A node that is killed during startup is taking over all code at that moment. Code that it has
+// served before is not suspect, however new it is.
 func TestCodeThatWasServedIsTrusted(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *takeovers {
@@ -85,7 +85,8 @@ func TestCodeThatWasServedIsTrusted(t *testing.T) {
 	}
 }
 
-// A minority of the nodes takes new code over at once. If one of them goes, the next ones wait.
+// A minority of the nodes takes over new code immediately. If one of them disappears, the next ones
+// wait.
 func TestTurns(t *testing.T) {
 	now, removed := time.Now(), ""
 	gone := func(id string) bool { return id == removed }
@@ -106,7 +107,7 @@ func TestTurns(t *testing.T) {
 	is(third, "c", now, false, "")
 	is(third, "c", now.Add(2*turnTimeout), true, "") // the second is slow
 	delete(alive, "b")
-	is(third, "c", now.Add(2*turnTimeout), false, "") // perhaps for a moment only
+	is(third, "c", now.Add(2*turnTimeout), false, "") // the absence may be brief
 	is(third, "c", now.Add(2*turnTimeout+lostAfter), false, "second")
 	removed = "b"
 	is(of("c"), "c", now, true, "")

@@ -13,7 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A bundle of endless zeros is unpacked only until the disk is full, and nothing of it stays.
+// A bundle of endless zeros is unpacked only until the disk is full, and is then removed
+// completely.
 func TestABundleCannotFillTheDisk(t *testing.T) {
 	t.Parallel()
 	read, write := io.Pipe()
@@ -23,7 +24,7 @@ func TestABundleCannotFillTheDisk(t *testing.T) {
 			t.Error(err)
 		}
 		to := tar.NewWriter(zip)
-		_ = to.WriteHeader(&tar.Header{Name: "zeros", Typeflag: tar.TypeReg, Size: 1 << 40}) // until the reader has gone
+		_ = to.WriteHeader(&tar.Header{Name: "zeros", Typeflag: tar.TypeReg, Size: 1 << 40}) // until the reader closes the pipe
 		for block := make([]byte, 1<<16); err == nil; {
 			_, err = to.Write(block)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
-// If a request of another node panics, its answer breaks off and the log has the stack. An answer
-// that breaks off on purpose is no bug.
+// If the handler of a peer request panics, the response is aborted and the stack is logged. A
+// deliberate abort is not reported as a bug.
 func TestPanicAtARequest(t *testing.T) {
 	for _, c := range []struct {
 		with any
@@ -19,7 +19,7 @@ func TestPanicAtARequest(t *testing.T) {
 	}{{"planted", true}, {http.ErrAbortHandler, false}} {
 		log, said := testkit.Logger()
 		server := httptest.NewServer(Handler(log, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = w.Write(make([]byte, 100_000)) // more than is sent at once
+			_, _ = w.Write(make([]byte, 100_000)) // more than the write buffer holds
 			panic(c.with)
 		})))
 		rep, err := http.Get(server.URL + "/v1/load")

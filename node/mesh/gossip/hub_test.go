@@ -12,12 +12,12 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// hub is a network in memory with addresses, delays, and cuts.
+// hub is an in-memory network with addresses, delays and partitions.
 type hub struct {
 	mu   sync.Mutex
 	at   map[string]*port
 	next int
-	cut  func(from, to string) bool // nil: whole
+	cut  func(from, to string) bool // nil means no partition
 }
 
 func newHub() *hub { return &hub{at: map[string]*port{}} }
@@ -112,7 +112,7 @@ type mesh struct {
 
 func newMesh(t *testing.T) *mesh { return &mesh{t: t, h: newHub(), nodes: map[string]*Gossip{}} }
 
-// start runs a node on a new address; edit may change its configuration.
+// start runs a node on a new address. edit may change its configuration.
 func (m *mesh) start(id string, edit func(*Config)) *Gossip {
 	m.t.Helper()
 	m.boots++
@@ -153,7 +153,7 @@ func (m *mesh) stop() {
 	for id := range m.nodes {
 		m.kill(id)
 	}
-	time.Sleep(30 * time.Second) // virtual: memberlist ends its probes by their timeouts
+	time.Sleep(30 * time.Second) // virtual time: lets memberlist's probes time out
 }
 
 var errUnreachable = errors.New("unreachable")
@@ -171,7 +171,7 @@ func (m *mesh) fetch(_ context.Context, from Member, hash string) ([]byte, error
 	return nil, errUnreachable
 }
 
-// within measures in virtual time how long it takes until every node agrees.
+// within returns the virtual time that it takes until ok holds for every node.
 func (m *mesh) within(limit time.Duration, what string, ok func(*Gossip) bool) time.Duration {
 	m.t.Helper()
 	begin := time.Now()

@@ -40,7 +40,7 @@ func hasCode(id, code string) func(*Gossip) bool {
 	return func(g *Gossip) bool { return string(g.Manifests()[id]) == code }
 }
 
-// TestSeenWithinTwoSeconds: a node that starts, reloads or dies is seen by all.
+// All nodes see it when a node starts, reloads or dies.
 func TestSeenWithinTwoSeconds(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
@@ -102,8 +102,8 @@ func TestLeaveIsSeenAtOnce(t *testing.T) {
 	})
 }
 
-// TestRestartOnAnotherAddress: the same id comes back elsewhere while its past is still believed
-// alive.
+// A node returns with the same ID on another address while its previous instance is still
+// considered alive.
 func TestRestartOnAnotherAddress(t *testing.T) {
 	t.Parallel()
 	for trial := range trials(10) {
@@ -159,7 +159,7 @@ func TestTwoLiveNodesWithOneID(t *testing.T) {
 	})
 }
 
-// TestPartitionHeals: after memberlist has forgotten the dead, both sides find each other again.
+// Both sides of a partition reconnect even after memberlist has dropped the dead nodes.
 func TestPartitionHeals(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -180,7 +180,7 @@ func TestPartitionHeals(t *testing.T) {
 	})
 }
 
-// TestJoinNamesAreResolvedAtEveryDial: the name moves, the first peers are down.
+// The name resolves to new addresses, and the first peers are down.
 func TestJoinNamesAreResolvedAtEveryDial(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -226,7 +226,7 @@ func TestForeignLabelStaysOutside(t *testing.T) {
 	})
 }
 
-// TestPushPullAloneCarriesManifests: without a fetch function the state sync does it.
+// Without a fetch function, the push/pull state sync carries the manifests.
 func TestPushPullAloneCarriesManifests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -278,7 +278,7 @@ func TestMetaChangeAndSubscription(t *testing.T) {
 	})
 }
 
-// TestGoneMembersAreKeptForADay, unless another node takes their address.
+// Members that are gone are kept for a day, unless another node takes their address.
 func TestGoneMembersAreKeptForADay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -298,7 +298,7 @@ func TestGoneMembersAreKeptForADay(t *testing.T) {
 	})
 }
 
-// trials is all of them when COFLUX_SLOW=1 asks for the long run.
+// trials returns the number of trials to run, which is all if COFLUX_SLOW=1.
 func trials(all int) int {
 	if os.Getenv("COFLUX_SLOW") == "1" {
 		return all
@@ -306,9 +306,9 @@ func trials(all int) int {
 	return max(1, all/6)
 }
 
-// TestSeveralStartAgain: the node that all are told to join and another one start again at once,
-// elsewhere. They find the one that went on, which they were never told to join, by what they
-// remember.
+// The node that all others are configured to join restarts on a new address, and so does another
+// node at the same time. They use their saved peers to find the node that kept running, which was
+// never in their join list.
 func TestSeveralStartAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -330,9 +330,8 @@ func TestSeveralStartAgain(t *testing.T) {
 	})
 }
 
-// TestLaterJoinAddressesAreTried: a node has found the mesh by the first of its peers. Another peer
-// comes up late, knows no address of the mesh, and is found by its own; so is one that a name leads
-// to only later.
+// A node has joined the mesh through its first peer. Another peer starts late, has no address of
+// the mesh, and is found by its own address. So is a peer that a name resolves to only later.
 func TestLaterJoinAddressesAreTried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -350,8 +349,8 @@ func TestLaterJoinAddressesAreTried(t *testing.T) {
 	})
 }
 
-// TestNamesLeadToSeveralPeers: a name has an address for each node, as for the pods of a service.
-// The node finds one that is added later by it, and sends no requests when all are members.
+// A name resolves to one address per node, as for the pods of a service. The node uses it to find a
+// node that is added later, and sends no requests once all are members.
 func TestNamesLeadToSeveralPeers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

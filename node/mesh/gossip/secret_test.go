@@ -22,8 +22,7 @@ func key(b byte) func(*Config) {
 	return func(c *Config) { c.SecretKeys = [][]byte{bytes.Repeat([]byte{b}, 32)} }
 }
 
-// TestAnotherSecret: a node whose secret is another one joins no mesh, and OnRefused gives the
-// reason.
+// A node with a different secret joins no mesh, and OnRefused reports the reason.
 func TestAnotherSecret(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -57,7 +56,7 @@ func TestAnotherSecret(t *testing.T) {
 	})
 }
 
-// A node whose --join is wrong looks like one that waits for others, so the log says what to write.
+// A node with a wrong --join appears to be waiting for others, so the log says how to correct it.
 func TestWrongAddressesToJoin(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -81,8 +80,8 @@ func TestWrongAddressesToJoin(t *testing.T) {
 	}
 }
 
-// TestReplacedKeys changes the keys of the members one after the other. They never lose each other,
-// and a node with the old key cannot join.
+// TestReplacedKeys rotates the keys of the members one after another. They stay connected
+// throughout, and a node with the old key cannot join.
 func TestReplacedKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -118,7 +117,8 @@ func TestReplacedKeys(t *testing.T) {
 	})
 }
 
-// TestForgedMessage sends what ended a process: a message that claims to be 2^62 bytes long.
+// TestForgedMessage sends a message that claims to be 2^62 bytes long, which once crashed the
+// process.
 func TestForgedMessage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -140,8 +140,7 @@ func TestForgedMessage(t *testing.T) {
 	})
 }
 
-// TestComplaintsAreCounted: any program can send rubbish, which must not fill the disk with log
-// lines.
+// Any program can send garbage, which must not fill the disk with log lines.
 func TestComplaintsAreCounted(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -160,8 +159,8 @@ func TestComplaintsAreCounted(t *testing.T) {
 	}
 }
 
-// TestStreamsAreBounded: what strangers send is given up before it fills the memory, and counts no
-// longer when they are gone.
+// Streams from unauthenticated senders are dropped before they exhaust memory, and their bytes no
+// longer count once they close.
 func TestStreamsAreBounded(t *testing.T) {
 	t.Parallel()
 	var held atomic.Int64

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestRealSockets: start, reload and death on loopback, and a taken port.
+// TestRealSockets covers start, reload and death on loopback, and a port that is in use.
 func TestRealSockets(t *testing.T) {
 	t.Parallel()
 	nodes := map[string]*Gossip{}
@@ -54,7 +54,7 @@ func TestRealSockets(t *testing.T) {
 	}
 
 	list[2].Stop()
-	list[2].Stop() // again does no harm
+	list[2].Stop() // a second Stop is harmless
 	until(t, "death", list[:2], sees("n2", Gone))
 }
 

@@ -19,7 +19,7 @@ func largestMeta() meta {
 	}
 }
 
-// TestLargestMetaFits: memberlist panics above its limit.
+// memberlist panics if the metadata exceeds its limit.
 func TestLargestMetaFits(t *testing.T) {
 	t.Parallel()
 	m := largestMeta()

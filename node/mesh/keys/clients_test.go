@@ -32,7 +32,7 @@ func identitiesOf(a *trust.Authority) *identities {
 	return &identities{known: []identity{{a, a.Holder("n1", []string{"127.0.0.1"})}}}
 }
 
-// serveSecured answers with the address that the client seems to have.
+// serveSecured starts a server that responds with the client's apparent address.
 func serveSecured(t *testing.T, certs *clientCertificates, proxies ...string) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -93,7 +93,8 @@ func TestOlderClients(t *testing.T) {
 	}
 }
 
-// TestOperatorsCertificate changes the files under a running node, first to nonsense.
+// TestOperatorsCertificate replaces the certificate files of a running node, first with invalid
+// data.
 func TestOperatorsCertificate(t *testing.T) {
 	t.Parallel()
 	dir, mesh := t.TempDir(), testAuthority(t)
@@ -101,7 +102,7 @@ func TestOperatorsCertificate(t *testing.T) {
 	changed := time.Now()
 	write := func(cert, key []byte) {
 		t.Helper()
-		changed = changed.Add(time.Second) // some disks count whole seconds
+		changed = changed.Add(time.Second) // some file systems store whole seconds
 		for file, text := range map[string][]byte{certs.certFile: cert, certs.keyFile: key} {
 			if err := os.WriteFile(file, text, 0o600); err != nil {
 				t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// doorOf returns the door of a mesh at a port of loopback, and a join token for one machine.
+// doorOf returns a mesh's Door on a loopback port, and a join token for one machine.
 func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token trust.Token) {
 	t.Helper()
 	ring, err := Open(t.TempDir(), "n1", []string{"127.0.0.1"}, transport.Only(secret))
@@ -44,8 +44,8 @@ func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token 
 	return d, ln.Addr().String(), token
 }
 
-// TestLostJoinAnswer cuts the connection before the answer arrives: the machine asks again, and
-// counts once.
+// TestLostJoinAnswer cuts the connection before the response arrives. The machine retries, and is
+// counted once.
 func TestLostJoinAnswer(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
@@ -65,7 +65,7 @@ func TestLostJoinAnswer(t *testing.T) {
 	}
 }
 
-// TestJoiningNonsense sends what is no request to the port where machines join.
+// TestJoiningNonsense sends malformed requests to the join port.
 func TestJoiningNonsense(t *testing.T) {
 	t.Parallel()
 	_, addr, token := doorOf(t, transport.NewSecret())
@@ -84,8 +84,7 @@ func TestJoiningNonsense(t *testing.T) {
 	}
 }
 
-// TestJoiningBesideSilentStrangers: connections that begin with TLS and then say nothing do not
-// keep a machine from joining.
+// Connections that start TLS and then send nothing do not keep a machine from joining.
 func TestJoiningBesideSilentStrangers(t *testing.T) {
 	t.Parallel()
 	d, addr, token := doorOf(t, transport.NewSecret())

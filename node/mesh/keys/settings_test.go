@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-// TestUserSecret: nodes of one user that start at once agree on a secret, wherever it can be kept.
+// Nodes of one user that start concurrently agree on a secret, in whichever directory is writable.
 func TestUserSecret(t *testing.T) {
 	t.Parallel()
 	dirs := []string{filepath.Join("/proc", "nothing"), filepath.Join(t.TempDir(), "coflux")}
@@ -84,7 +84,7 @@ func TestMeshSecret(t *testing.T) {
 	}
 }
 
-// TestASecondTry: a node that was refused by a mesh, and stopped, may create one of its own.
+// A node that was refused by a mesh and then stopped may create its own mesh.
 func TestASecondTry(t *testing.T) {
 	t.Parallel()
 	c := Settings{DataDir: t.TempDir(), NewMesh: true}
@@ -106,8 +106,8 @@ func TestASecondTry(t *testing.T) {
 	}
 }
 
-// A stopped node gets the secret that its mesh agrees on, and still opens what was encrypted with
-// its own.
+// A stopped node adopts the secret that its mesh agrees on, and can still decrypt data that was
+// encrypted with its own.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	dir, common := t.TempDir(), transport.NewSecret()

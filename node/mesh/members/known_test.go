@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Two of three nodes that each had met only the third one never found each other when that was
-// away.
+// Regression test: two of three nodes that had each met only the third never found each other while
+// the third was down.
 func TestMembersThatAreAwayStayKnown(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -16,7 +16,7 @@ func TestMembersThatAreAwayStayKnown(t *testing.T) {
 		{[]string{"a"}, []string{"a", "b"}, []string{"a", "b"}, 2},
 		{[]string{"c", "a"}, []string{"a", "b"}, []string{"a", "c"}, 2}, // b has another address now, or was removed
 		{[]string{"a"}, nil, []string{"a"}, 2},
-		{[]string{"b", "a"}, []string{"c"}, []string{"a", "b"}, 0}, // the member table is not there yet
+		{[]string{"b", "a"}, []string{"c"}, []string{"a", "b"}, 0}, // the member table is not available yet
 	} {
 		if got := withMissing(c.seen, c.before, c.others); !slices.Equal(got, c.want) {
 			t.Errorf("%v after %v: %v, want %v", c.seen, c.before, got, c.want)

@@ -11,20 +11,20 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Whether only a dead node has some values is not looked for at each turn. The answer holds through
-// a change of the leader.
+// The scan for values that only a dead node has does not run on every turn. Its result survives a
+// leader change.
 func TestAMissedValueIsNotForgotten(t *testing.T) {
 	t.Parallel()
 	n := &Removal{}
 	n.removals.scans = map[string]lostScan{"N": {"a value is missing", time.Now()}}
-	n.removals.waits = map[string]string{} // this node did not lead for a moment
+	n.removals.waits = map[string]string{} // this node briefly lost leadership
 	if why := n.checkLostValues(t.Context(), "N"); why != "a value is missing" {
 		t.Errorf("the node may go: %q", why)
 	}
 }
 
-// The member table says which nodes hold data. Blobs to which a node's logs may refer stay until it
-// is back, was removed, or has been away for a day.
+// The member table determines which nodes hold data. Blobs that a node's logs may refer to are kept
+// until the node returns, is removed, or has been down for a day.
 func TestMembersThatBlobsWaitFor(t *testing.T) {
 	t.Parallel()
 	store := state.New()
@@ -52,7 +52,7 @@ func TestMembersThatBlobsWaitFor(t *testing.T) {
 		t.Errorf("away since %d", away)
 	}
 	now = now.Add(awayRetention - time.Second)
-	clear(since) // another leader
+	clear(since) // a new leader
 	want("not a day yet", look("a", "b"), "c")
 	now = now.Add(time.Second)
 	want("a day", look("a", "b"))

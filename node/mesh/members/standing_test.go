@@ -10,8 +10,8 @@ import (
 
 func TestStandingInOneSentence(t *testing.T) {
 	t.Parallel()
-	// Capitals are voters, ! is not healthy, # has a full disk, - is being removed, ~ is being
-	// stopped; a number is when a replica may vote, or a voter be replaced.
+	// Capitals are voters; ! is unhealthy, # has a full disk, - is being removed, ~ is being
+	// stopped. A number is when a replica may vote or a voter may be replaced.
 	for _, c := range []struct {
 		servers  string
 		copying  bool
@@ -56,8 +56,8 @@ func TestStandingInOneSentence(t *testing.T) {
 	}
 }
 
-// Just after the leader has died, the next one has heard nothing from it: it is missing at once,
-// although its silence is short.
+// Just after the leader has died, its successor has received nothing from it. It counts as missing
+// immediately, although it has been silent only briefly.
 func TestStandingJustAfterTheLeaderDied(t *testing.T) {
 	t.Parallel()
 	voter := func(id string, healthy, heard bool) consensus.ServerStanding {

@@ -39,7 +39,7 @@ func TestFormsOfSecrets(t *testing.T) {
 	}
 }
 
-// TestBase64 looks for the secret wherever it stands in what was encoded.
+// TestBase64 checks that a secret is found at any offset in the encoded data.
 func TestBase64(t *testing.T) {
 	t.Parallel()
 	for _, secret := range []string{"12345678", "123456789", "1234567890"} {
@@ -67,8 +67,7 @@ func TestJSONStaysJSON(t *testing.T) {
 	}
 }
 
-// TestLinesThatAreCut: wherever a long line is cut, neither piece has a part of the secret that
-// says anything.
+// Wherever a long line is split, neither piece contains a meaningful part of the secret.
 func TestLinesThatAreCut(t *testing.T) {
 	t.Parallel()
 	const secret = "correct-horse-battery"

@@ -16,8 +16,9 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// archiving decides at once on a state of its own, with an Archiver that works when it is told.
-type archiving struct {
+// archiveFixture applies decisions immediately to its own state, and has an Archiver that runs only
+// on demand.
+type archiveFixture struct {
 	*testing.T
 	store     *state.Store
 	p         *Archiver
@@ -26,13 +27,13 @@ type archiving struct {
 	soft      scheduler.Soft
 }
 
-func newArchiving(t *testing.T) *archiving {
+func newArchiveFixture(t *testing.T) *archiveFixture {
 	local, err := blob.Open(t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = local.Close() })
-	k := &archiving{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
+	k := &archiveFixture{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
 	began := time.Now()
 	k.p = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, LogTime: func() int64 { return time.Now().UnixMilli() },
 		Clock: func() time.Duration { return time.Since(began) }, Logger: hclog.NewNullLogger()})
@@ -41,7 +42,7 @@ func newArchiving(t *testing.T) *archiving {
 }
 
 // decide stands in for the leader.
-func (k *archiving) decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
+func (k *archiveFixture) decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
 	var reply scheduler.Reply
 	for requests := []scheduler.Request{r}; ; requests = nil {
 		scratch := k.store.Scratch()
@@ -64,7 +65,7 @@ func (k *archiving) decide(_ context.Context, r scheduler.Request) (scheduler.Re
 	}
 }
 
-func (k *archiving) do(r scheduler.Request) scheduler.Answer {
+func (k *archiveFixture) do(r scheduler.Request) scheduler.Answer {
 	k.Helper()
 	reply, err := k.decide(k.Context(), r)
 	if err != nil || reply.Err != nil {
@@ -73,8 +74,8 @@ func (k *archiving) do(r scheduler.Request) scheduler.Answer {
 	return reply.Answer
 }
 
-// finished makes runs of a workflow that are over: cancelled, so that it takes no Python.
-func (k *archiving) finished(target string, n int) (runs []string) {
+// finished creates n finished runs of a workflow. They are cancelled, so that no Python is needed.
+func (k *archiveFixture) finished(target string, n int) (runs []string) {
 	k.Helper()
 	for range n {
 		a := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: target})
@@ -84,8 +85,8 @@ func (k *archiving) finished(target string, n int) (runs []string) {
 	return runs
 }
 
-// archive has runs leave for one file.
-func (k *archiving) archive(runs ...string) {
+// archive moves the runs into one archive file.
+func (k *archiveFixture) archive(runs ...string) {
 	k.Helper()
 	v, ready := k.store.View(), []readyRun{}
 	for _, run := range runs {
@@ -96,8 +97,8 @@ func (k *archiving) archive(runs ...string) {
 	}
 }
 
-// listed are the archived runs as lists show them, newest first.
-func (k *archiving) listed(target string) (runs []string) {
+// listed returns the archived runs as lists show them, newest first.
+func (k *archiveFixture) listed(target string) (runs []string) {
 	k.Helper()
 	q := Query{Workspace: k.workspace, Limit: 3}
 	if target != "" {
@@ -118,7 +119,7 @@ func (k *archiving) listed(target string) (runs []string) {
 	}
 }
 
-func (k *archiving) files() (n int) {
+func (k *archiveFixture) files() (n int) {
 	for p := range k.store.View().Packs() {
 		if p.Runs != "" {
 			n++
@@ -127,7 +128,7 @@ func (k *archiving) files() (n int) {
 	return n
 }
 
-func (k *archiving) expect(what string, want, got []string) {
+func (k *archiveFixture) expect(what string, want, got []string) {
 	k.Helper()
 	want, got = slices.Clone(want), slices.Clone(got)
 	slices.Sort(want)
@@ -139,7 +140,7 @@ func (k *archiving) expect(what string, want, got []string) {
 
 func TestSmallFilesAreMerged(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	a, b := k.finished("a", 6), k.finished("b", 4)
 	all := slices.Concat(a, b)
 	for some := range slices.Chunk(all, 2) {
@@ -176,7 +177,7 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	if err != nil || view.Run(a[1]) == nil || view.LatestAttempt(state.StepID{Run: a[1], Number: 1}) == nil {
 		t.Errorf("an archived run is not seen: %v", err)
 	}
-	for range 2 { // the second time from memory
+	for range 2 { // the second read is cached
 		if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[1]); err != nil || view.Run(a[1]) == nil || view.Run(a[2]) != nil {
 			t.Errorf("an archived run is not seen alone: %v", err)
 		}
@@ -188,7 +189,7 @@ func TestSmallFilesAreMerged(t *testing.T) {
 
 func TestRetentionKeepsTheNewest(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	var a, b []string
 	for range 4 {
 		a, b = append(a, k.finished("a", 1)...), append(b, k.finished("b", 1)...)
@@ -221,10 +222,10 @@ func TestRetentionKeepsTheNewest(t *testing.T) {
 	}
 }
 
-// After the end of the term no run is restored any more, and callers get an error.
+// After the term ends, no more runs are restored and callers get an error.
 func TestNothingIsRestoredAfterTheEnd(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	k.p.Close()
 	var told error
 	k.p.Restore("R", func(err error) { told = err })
@@ -234,14 +235,14 @@ func TestNothingIsRestoredAfterTheEnd(t *testing.T) {
 }
 
 // running returns an execution that session S runs.
-func (k *archiving) running() string {
+func (k *archiveFixture) running() string {
 	k.Helper()
 	k.do(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
 	k.soft.Sessions = map[string]scheduler.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
 	return k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "t"}).ExecutionID
 }
 
-func (k *archiving) merge() {
+func (k *archiveFixture) merge() {
 	k.Helper()
 	if err := k.p.mergeItems(k.Context()); err != nil {
 		k.Fatal(err)

@@ -14,8 +14,8 @@ import (
 
 var encoded = cmpopts.IgnoreUnexported(state.Effect{})
 
-// some rows, with more bytes for larger seeds.
-func some(seed int) (rows []state.Effect) {
+// sampleRows returns a few rows, with more bytes for larger seeds.
+func sampleRows(seed int) (rows []state.Effect) {
 	rng := rand.New(rand.NewPCG(uint64(seed), 1))
 	for range 1 + seed%5 {
 		row := make([]byte, 1+rng.IntN(10+seed*seed*10))
@@ -32,7 +32,7 @@ func fileOf(t *testing.T, n int) []byte {
 	var file bytes.Buffer
 	w := newFileWriter(&file)
 	for i := range n {
-		w.Add(Summary{Run: fmt.Sprintf("R%d", i), Module: "m", Target: "t", CreatedAt: int64(1000 - i), CompletedAt: 2000, Outcome: "value", Steps: i}, some(i))
+		w.Add(Summary{Run: fmt.Sprintf("R%d", i), Module: "m", Target: "t", CreatedAt: int64(1000 - i), CompletedAt: 2000, Outcome: "value", Steps: i}, sampleRows(i))
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestRunsAreReadAsTheyWereWritten(t *testing.T) {
 			if err != nil || !ok || s.Steps != i || s.Module != "m" || s.CreatedAt != int64(1000-i) {
 				t.Fatalf("run %d: %+v %v %v", i, s, ok, err)
 			}
-			if diff := cmp.Diff(some(i), rows, encoded); diff != "" {
+			if diff := cmp.Diff(sampleRows(i), rows, encoded); diff != "" {
 				t.Errorf("run %d: %s", i, diff)
 			}
 		}
@@ -68,7 +68,7 @@ func TestRunsAreReadAsTheyWereWritten(t *testing.T) {
 	}
 }
 
-// Whatever bit flips: what is read is what was written, or an error.
+// After any bit flip, a read returns either the original data or an error.
 func TestDamageIsNoticed(t *testing.T) {
 	t.Parallel()
 	file := fileOf(t, 8)
@@ -86,7 +86,7 @@ func TestDamageIsNoticed(t *testing.T) {
 		}
 		for i := range 8 {
 			rows, _, ok, err := r.Rows(fmt.Sprintf("R%d", i))
-			if err == nil && ok && !cmp.Equal(some(i), rows, encoded) {
+			if err == nil && ok && !cmp.Equal(sampleRows(i), rows, encoded) {
 				t.Fatal("damaged rows were given out")
 			}
 		}
@@ -97,9 +97,9 @@ func TestAFullDiskIsAnError(t *testing.T) {
 	t.Parallel()
 	full := errors.New("no space left")
 	for left := range 40 {
-		w := newFileWriter(&limited{left * 50, full})
+		w := newFileWriter(&limitedWriter{left * 50, full})
 		for i := range 8 {
-			w.Add(Summary{Run: fmt.Sprintf("R%d", i)}, some(i))
+			w.Add(Summary{Run: fmt.Sprintf("R%d", i)}, sampleRows(i))
 		}
 		if err := w.Close(); !errors.Is(err, full) {
 			t.Fatalf("after %d bytes: %v", left*50, err)
@@ -107,12 +107,12 @@ func TestAFullDiskIsAnError(t *testing.T) {
 	}
 }
 
-type limited struct {
+type limitedWriter struct {
 	left int
 	err  error
 }
 
-func (l *limited) Write(b []byte) (int, error) {
+func (l *limitedWriter) Write(b []byte) (int, error) {
 	if l.left -= len(b); l.left < 0 {
 		return 0, l.err
 	}
@@ -122,7 +122,7 @@ func (l *limited) Write(b []byte) (int, error) {
 func FuzzOpen(f *testing.F) {
 	var file bytes.Buffer
 	w := newFileWriter(&file)
-	w.Add(Summary{Run: "R1"}, some(3))
+	w.Add(Summary{Run: "R1"}, sampleRows(3))
 	_ = w.Close()
 	f.Add(file.Bytes())
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -18,11 +18,11 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// A search finds archived runs by what they were given and by why they failed, and runs in the
-// tables by the same words.
+// A search finds archived runs by their arguments and errors, and finds runs in the tables by the
+// same words.
 func TestSearch(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	of := map[string]string{}
 	for name, argument := range map[string]string{"ann": `{"type":"dict","items":["customer",4711]}`, "bob": `"Größe 4711x"`, "eve": `[12, "two  words"]`} {
 		run := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "shop", Target: name, Arguments: []state.Value{{Data: []byte(argument)}}})
@@ -68,7 +68,7 @@ func TestSearch(t *testing.T) {
 		t.Errorf("%d index files: %v", len(entries), err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if err := k.p.Reader.Index(ctx, func(context.Context) (*state.View, error) { // after a start, until the node has the state
+	if err := k.p.Reader.Index(ctx, func(context.Context) (*state.View, error) { // as after a start, before the node has the state
 		cancel()
 		return state.New().View(), errors.New("this node is behind")
 	}); err != nil {
@@ -104,8 +104,7 @@ func TestWordsOfASearch(t *testing.T) {
 	}
 }
 
-// Searches that come at the same time make the same index file. Whoever reads it meanwhile finds
-// all of it.
+// Concurrent searches write the same index file. A concurrent reader always sees a complete file.
 func TestIndexFilesAreWhole(t *testing.T) {
 	t.Parallel()
 	p := NewReader(nil, t.TempDir())
@@ -137,7 +136,7 @@ func TestIndexFilesAreWhole(t *testing.T) {
 	<-done
 }
 
-// BenchmarkSearch looks for a word that no run has in the index of 100,000 runs.
+// BenchmarkSearch searches the index of 100,000 runs for a word that none contains.
 func BenchmarkSearch(b *testing.B) {
 	p := NewReader(nil, b.TempDir())
 	var rows []state.Effect

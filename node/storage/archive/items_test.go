@@ -12,22 +12,22 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestAnEndlessStreamTakesFewRows: single items leave the tables, in the end 64 times 64 of them
-// for one row, and all are read as before.
+// Individual items are merged out of the tables, eventually 64 times 64 of them into one row, and
+// all remain readable.
 func TestAnEndlessStreamTakesFewRows(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	root := k.running()
 	id, _ := state.ParseStreamID(k.do(&scheduler.OpenStream{Session: "S", Execution: root}).Stream)
 	const items = state.MergedChunks*state.MergedChunks + 2*state.MergedChunks + 3
-	key := func(n int64) string { return fmt.Sprintf("%064x", n) } // of a blob that an item has
+	key := func(n int64) string { return fmt.Sprintf("%064x", n) } // the blob key of an item
 	for n := range int64(items) {
 		item := state.Value{Data: fmt.Append(nil, n)}
 		if n%1000 == 0 {
 			item = state.Value{BlobKey: key(n), Size: 1}
 		}
 		k.do(&scheduler.WriteStream{Session: "S", Execution: root, First: n, Items: []state.Value{item}})
-		if n%500 == 0 { // it is written on meanwhile
+		if n%500 == 0 { // merge while writing continues
 			k.merge()
 		}
 	}
@@ -64,11 +64,10 @@ func TestAnEndlessStreamTakesFewRows(t *testing.T) {
 	}
 }
 
-// TestMergingPassesOver: what cannot be merged now neither ends the leader nor holds up other
-// streams.
+// A stream that cannot be merged now neither stops the leader nor blocks other streams.
 func TestMergingPassesOver(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	write := func(root string, chunks int64) state.StreamID {
 		id, _ := state.ParseStreamID(k.do(&scheduler.OpenStream{Session: "S", Execution: root}).Stream)
 		for n := range chunks {
@@ -87,7 +86,7 @@ func TestMergingPassesOver(t *testing.T) {
 	k.archive(partly.Run)
 	rows = slices.DeleteFunc(rows, func(e state.Effect) bool { return e.Table != state.TableChunks })
 	k.do(&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{{Run: partly.Run, Pack: k.store.View().Packed(partly.Run).ID, Rows: rows[1:], More: true, Digest: digest}}})
-	// The items of this one are in blobs that are lost.
+	// The items of this stream are in lost blobs.
 	lost := write(k.running(), 2*state.MergedChunks)
 	for n := range int64(state.MergedChunks) {
 		k.do(&scheduler.MergeChunks{Stream: lost.String(), First: 2 * n, Next: 2*n + 2, BlobKey: fmt.Sprintf("%064x", 1)})
@@ -101,11 +100,10 @@ func TestMergingPassesOver(t *testing.T) {
 	}
 }
 
-// TestMergingEnds: streams that are written as fast as they are merged do not keep the archiver
-// from its other work.
+// Streams that are written as fast as they are merged do not starve the archiver's other work.
 func TestMergingEnds(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	root, next := k.running(), int64(0)
 	k.do(&scheduler.OpenStream{Session: "S", Execution: root})
 	write := func() {
@@ -128,7 +126,7 @@ func TestMergingEnds(t *testing.T) {
 	}
 }
 
-// TestDamagedItems: whatever a file of items has, reading it ends with an error.
+// Reading a damaged item file ends with an error, whatever the file contains.
 func TestDamagedItems(t *testing.T) {
 	t.Parallel()
 	w, err := newItemWriter("R:1_0", 0)
@@ -152,8 +150,7 @@ func TestDamagedItems(t *testing.T) {
 	}
 }
 
-// TestItemsOfARunThatIsJustBeingArchived: the tables have lost the first items, and the archive has
-// all.
+// The first items are already gone from the tables, and the archive has all of them.
 func TestItemsOfARunThatIsJustBeingArchived(t *testing.T) {
 	t.Parallel()
 	rows := func(from int64) (rows []state.Effect) {

@@ -27,7 +27,7 @@ func TestTogetherCountsEachMomentOnce(t *testing.T) {
 	}
 }
 
-// run is a workflow of which the attempts were with a node at these times.
+// runOf returns a view of a run whose attempts were assigned to a node during the given spans.
 func runOf(t *testing.T, inputs []span, steps map[int][]span) *state.View {
 	t.Helper()
 	var rows []state.Effect
@@ -87,10 +87,10 @@ func TestWaiting(t *testing.T) {
 	}
 }
 
-// Lists show of an archived run what they show of the others.
+// Lists show the same details for an archived run as for other runs.
 func TestListsKeepTheWholeBrief(t *testing.T) {
 	t.Parallel()
-	k := newArchiving(t)
+	k := newArchiveFixture(t)
 	want := Summary{Run: "R", Module: "m", Target: "flow", CreatedAt: 1, CompletedAt: 9, Outcome: "value", Steps: 1}
 	brief := reflect.ValueOf(&want.Brief).Elem()
 	for i := range brief.NumField() {

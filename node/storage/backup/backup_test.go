@@ -19,8 +19,8 @@ func keyOf(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// written is a backup of a state and two blobs, of which one is left out.
-func written(t testing.TB, close bool) []byte {
+// sampleBackup returns a backup of a state and two blobs, one of which is omitted.
+func sampleBackup(t testing.TB, close bool) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w, err := NewWriter(&out, Info{ID: "01", Base: "00", BaseName: "old", ClusterID: "C", Index: 7, SavedAt: 1_795_417_523_000, Version: "v", Workspaces: 1, Runs: 2, PackedRuns: 3, Assets: 4})
@@ -58,7 +58,7 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 		return string(data)
 	}
 	var info Info
-	got, err := Read(bytes.NewReader(written(t, true)), Parts{
+	got, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{
 		Info:  func(i Info) error { info = i; return nil },
 		State: func(size int64, r io.Reader) error { state = append(state, text(r)); return nil },
 		Keys:  func(k []string) error { keys = k; return nil },
@@ -74,17 +74,17 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 	if len(state) != 1 || len(state[0]) != 250_000 || !cmp.Equal(keys, []string{keyOf("a"), keyOf("b")}) || !cmp.Equal(blobs, []string{keyOf("b"), "b"}) {
 		t.Errorf("%d parts of state, keys %v, blobs %v", len(state), keys, blobs)
 	}
-	if again, err := Read(bytes.NewReader(written(t, true)), Parts{}); err != nil || !cmp.Equal(again, got) {
+	if again, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{}); err != nil || !cmp.Equal(again, got) {
 		t.Errorf("without parts: %+v %v", again, err)
 	}
 	stop := errors.New("stop")
-	if _, err := Read(bytes.NewReader(written(t, true)), Parts{State: func(int64, io.Reader) error { return stop }}); !errors.Is(err, stop) || errors.Is(err, ErrDamaged) {
+	if _, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{State: func(int64, io.Reader) error { return stop }}); !errors.Is(err, stop) || errors.Is(err, ErrDamaged) {
 		t.Errorf("an error of a part: %v", err)
 	}
 }
 
-// told is all that the parts are told of.
-func told(t *testing.T, data []byte) (all string, err error) {
+// readContents reads a backup and returns everything that is passed to the callbacks for its parts.
+func readContents(t *testing.T, data []byte) (all string, err error) {
 	t.Helper()
 	copied := func(name string, r io.Reader) error {
 		part, err := io.ReadAll(r)
@@ -100,26 +100,26 @@ func told(t *testing.T, data []byte) (all string, err error) {
 	return all, err
 }
 
-// Whichever byte is changed or missing, it is noticed, or says the same (a few bits of zstd's
-// headers do).
+// Any changed or missing byte is either detected or has no effect on the contents (as with a few
+// bits of zstd's headers).
 func TestDamageIsNoticed(t *testing.T) {
 	t.Parallel()
-	whole := written(t, true)
-	want, err := told(t, whole)
+	whole := sampleBackup(t, true)
+	want, err := readContents(t, whole)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range whole {
 		bad := bytes.Clone(whole)
 		bad[i] ^= 1
-		if got, err := told(t, bad); err == nil && got != want {
+		if got, err := readContents(t, bad); err == nil && got != want {
 			t.Errorf("byte %d of %d is changed, and nobody notices", i, len(whole))
 		}
 		if _, err := Read(bytes.NewReader(whole[:i]), Parts{}); !errors.Is(err, ErrDamaged) && err == nil {
 			t.Errorf("cut to %d of %d bytes: %v", i, len(whole), err)
 		}
 	}
-	if _, err := Read(bytes.NewReader(written(t, false)), Parts{}); !errors.Is(err, ErrDamaged) {
+	if _, err := Read(bytes.NewReader(sampleBackup(t, false)), Parts{}); !errors.Is(err, ErrDamaged) {
 		t.Errorf("without its end: %v", err)
 	}
 	var out bytes.Buffer
@@ -149,7 +149,7 @@ func TestAPartThatIsTooShortIsNoPart(t *testing.T) {
 	}
 }
 
-// What is given up writes nothing any more, and is no backup.
+// An aborted backup writes nothing more and is not a valid backup.
 func TestAnAbortedBackupWritesNothingMore(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -174,6 +174,6 @@ func TestAnAbortedBackupWritesNothingMore(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
-	f.Add(written(f, true))
+	f.Add(sampleBackup(f, true))
 	f.Fuzz(func(t *testing.T, data []byte) { _, _ = Read(bytes.NewReader(data), Parts{}) })
 }

@@ -38,7 +38,7 @@ func TestAFullDiskTakesNothing(t *testing.T) {
 		_ = r.Close()
 	}
 
-	// The disk becomes full on the way: nothing of it stays.
+	// The disk fills up during the write, and no partial data remains.
 	left = 2
 	l.room = func(bool) error {
 		if left--; left < 0 {
@@ -57,8 +57,8 @@ func TestAFullDiskTakesNothing(t *testing.T) {
 	}
 }
 
-// A node without room counts as little as one that is gone: the others hold what they would without
-// it.
+// A node with a full disk is treated like a missing one: the others hold the copies that they would
+// without it.
 func TestOthersHoldWhatAFullNodeDoesNot(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -68,7 +68,7 @@ func TestOthersHoldWhatAFullNodeDoesNot(t *testing.T) {
 	}
 	full("n1")
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("one"))
-	if on := m.on(key); err != nil || fmt.Sprint(on) != "[n0 n2]" {
+	if on := m.nodesWith(key); err != nil || fmt.Sprint(on) != "[n0 n2]" {
 		t.Errorf("it is on %v: %v", on, err)
 	}
 	full("n2")
@@ -81,7 +81,7 @@ func TestOthersHoldWhatAFullNodeDoesNot(t *testing.T) {
 	}
 }
 
-// While another node is away for a moment it is waited for: then there are enough.
+// A write waits for another node that is briefly down, because with it there are enough copies.
 func TestANodeThatIsAwayIsWaitedForBesideAFullOne(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -91,7 +91,7 @@ func TestANodeThatIsAwayIsWaitedForBesideAFullOne(t *testing.T) {
 	back := time.AfterFunc(300*time.Millisecond, func() { m.set("n2", nil) })
 	defer back.Stop()
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("one"))
-	if on := m.on(key); err != nil || fmt.Sprint(on) != "[n0 n2]" {
+	if on := m.nodesWith(key); err != nil || fmt.Sprint(on) != "[n0 n2]" {
 		t.Errorf("it is on %v: %v", on, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A holder that does not begin to answer is not waited for alone.
+// If a holder does not start responding, other holders are tried too.
 func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -45,8 +45,8 @@ func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 	})
 }
 
-// A holder begins to send a large blob without reading it first, which may take longer than others
-// wait. The reader notices damage, and asks the next one.
+// A holder starts sending a large blob without verifying it first, which could outlast the reader's
+// timeout. The reader detects corruption and tries the next holder.
 func TestALargeBlobIsCheckedByItsReader(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -72,7 +72,8 @@ func TestALargeBlobIsCheckedByItsReader(t *testing.T) {
 	}
 }
 
-// What goes through is not kept here, and what is damaged on its way is noticed at its end.
+// A blob that is streamed through is not stored locally, and corruption in transit is detected at
+// its end.
 func TestThrough(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)

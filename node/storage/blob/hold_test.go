@@ -28,7 +28,7 @@ func (l *Local) unleased(t *testing.T) (n int) {
 	return n
 }
 
-// What is held is leased wherever it is, and copied where there is too little of it.
+// Holding a blob leases every copy, and replicates the blob if it has too few copies.
 func TestHoldingLeasesAndCopies(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -52,7 +52,7 @@ func TestHoldingLeasesAndCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, key := range keys {
-		if on := m.on(key); len(on) != 3 {
+		if on := m.nodesWith(key); len(on) != 3 {
 			t.Errorf("blob %d is on %v", i, on)
 		}
 	}

@@ -55,8 +55,8 @@ func (m *fakeMesh) store(self string) *Mesh {
 	return NewMesh(Config{Self: self, Local: m.stores[self], Peers: m, Log: quiet()})
 }
 
-// on lists the nodes that have a good copy.
-func (m *fakeMesh) on(key string) []string {
+// nodesWith returns the nodes that have an intact copy of key.
+func (m *fakeMesh) nodesWith(key string) []string {
 	var out []string
 	for _, n := range slices.Sorted(maps.Keys(m.stores)) {
 		if m.stores[n].verify(context.Background(), key) == nil {
@@ -142,7 +142,7 @@ func (r trickle) Read(b []byte) (int, error) {
 	return r.ReadCloser.Read(b[:min(1, len(b))])
 }
 
-// TestTransferThatMovesIsNotCutOff, however long it takes.
+// A transfer that makes progress is not aborted, however long it takes.
 func TestTransferThatMovesIsNotCutOff(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 2)
@@ -170,7 +170,7 @@ func TestCopiesAreOnTheHolders(t *testing.T) {
 			want = append(want, "n0")
 		}
 		slices.Sort(want)
-		if diff := cmp.Diff(want, m.on(key)); diff != "" {
+		if diff := cmp.Diff(want, m.nodesWith(key)); diff != "" {
 			t.Error(diff)
 		}
 	}
@@ -187,7 +187,7 @@ func TestNumberOfCopies(t *testing.T) {
 	}
 }
 
-// TestRankMovesLittle: a node more or less moves only its own share.
+// Adding or removing a node moves only that node's share of the keys.
 func TestRankMovesLittle(t *testing.T) {
 	t.Parallel()
 	nodes := []string{"a", "b", "c", "d", "e"}
@@ -208,7 +208,7 @@ func TestRankMovesLittle(t *testing.T) {
 	}
 }
 
-// TestDeadNodeDoesNotStopWrites: three nodes, one is gone, two are a majority.
+// With one of three nodes dead, the other two are a majority.
 func TestDeadNodeDoesNotStopWrites(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -216,12 +216,12 @@ func TestDeadNodeDoesNotStopWrites(t *testing.T) {
 	m.set("n2", errGone)
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 	must(t, err)
-	if diff := cmp.Diff([]string{"n0", "n1"}, m.on(key)); diff != "" {
+	if diff := cmp.Diff([]string{"n0", "n1"}, m.nodesWith(key)); diff != "" {
 		t.Error(diff)
 	}
 }
 
-// TestBelowMajorityWaitsAndSaysWhy, then goes on when a node is back.
+// Without a majority, a write waits and reports why. It continues when a node returns.
 func TestBelowMajorityWaitsAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -243,14 +243,14 @@ func TestBelowMajorityWaitsAndSaysWhy(t *testing.T) {
 		if took := time.Since(begin); took < time.Hour || took > time.Hour+5*time.Second {
 			t.Errorf("went on after %s", took)
 		}
-		if diff := cmp.Diff([]string{"n0", "n2"}, m.on(key)); diff != "" {
+		if diff := cmp.Diff([]string{"n0", "n2"}, m.nodesWith(key)); diff != "" {
 			t.Error(diff)
 		}
 	})
 }
 
-// TestSlowNodeIsNotWaitedFor: a holder hangs; with more nodes another takes the copy, with three
-// its death does.
+// A holder hangs. With more than three nodes, another node takes the copy; with three, the wait
+// ends when the holder dies.
 func TestSlowNodeIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 6} {
@@ -269,14 +269,14 @@ func TestSlowNodeIsNotWaitedFor(t *testing.T) {
 			if took := time.Since(begin); took > 2*time.Second {
 				t.Errorf("%d nodes: put took %s", n, took)
 			}
-			if got := m.on(key); len(got) != min(3, n-1) {
+			if got := m.nodesWith(key); len(got) != min(3, n-1) {
 				t.Errorf("%d nodes: copies on %v", n, got)
 			}
 		})
 	}
 }
 
-// TestReadFromWhoeverHasIt: holders are away, hang or lie, an unlikely node has the copy.
+// The holders are unreachable, hang or return wrong data, and a low-ranked node has the copy.
 func TestReadFromWhoeverHasIt(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 6)
@@ -298,7 +298,7 @@ func TestReadFromWhoeverHasIt(t *testing.T) {
 		if took := time.Since(begin); took > peerTimeout+time.Second {
 			t.Errorf("read after %s", took)
 		}
-		if !slices.Contains(m.on(key), reader) {
+		if !slices.Contains(m.nodesWith(key), reader) {
 			t.Error("the fetched copy was not kept")
 		}
 		path, err := m.store(reader).Path(t.Context(), key)
@@ -309,7 +309,7 @@ func TestReadFromWhoeverHasIt(t *testing.T) {
 	})
 }
 
-// TestMissingHolderIsTriedForHalfAMinute before anything is given up.
+// A missing holder is retried for half a minute before the operation gives up.
 func TestMissingHolderIsTriedForHalfAMinute(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -335,7 +335,7 @@ func TestMissingHolderIsTriedForHalfAMinute(t *testing.T) {
 	})
 }
 
-// TestOneFetchForManyReaders, and a caller that gives up does not take the others with it.
+// Concurrent readers share one fetch, and a caller that cancels does not cancel the others.
 func TestOneFetchForManyReaders(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 2)
@@ -369,7 +369,7 @@ func TestOneFetchForManyReaders(t *testing.T) {
 	})
 }
 
-// TestDamagedCopyIsHealedFromOthers on the way of a read.
+// A read repairs a damaged copy from the other nodes.
 func TestDamagedCopyIsHealedFromOthers(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -381,7 +381,7 @@ func TestDamagedCopyIsHealedFromOthers(t *testing.T) {
 	must(t, os.Chmod(path, 0o600))
 	must(t, os.WriteFile(path, []byte("damaged"), 0o600))
 	got, err := Content(t.Context(), m.store("n0"), key, 100)
-	if err != nil || !bytes.Equal(got, content) || len(m.on(key)) != 3 {
-		t.Errorf("%q %v, on %v", got, err, m.on(key))
+	if err != nil || !bytes.Equal(got, content) || len(m.nodesWith(key)) != 3 {
+		t.Errorf("%q %v, on %v", got, err, m.nodesWith(key))
 	}
 }

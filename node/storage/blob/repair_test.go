@@ -22,7 +22,7 @@ func (m *fakeMesh) Missing(ctx context.Context, node string, keys []string) ([]s
 	return l.Missing(ctx, keys)
 }
 
-// holders of a key among the live nodes.
+// holders returns the live nodes that should hold key.
 func (m *fakeMesh) holders(key string) []string {
 	live := Rank(key, m.Live())
 	out := live[:min(3, len(live))]
@@ -42,7 +42,7 @@ func TestCopiesAreMadeAnew(t *testing.T) {
 		keys = append(keys, key)
 	}
 	m.set("n1", errGone)
-	m.stores["n4"] = local(t) // comes instead
+	m.stores["n4"] = local(t) // replaces n1
 	m.set("n3", errAway)      // does not answer
 	first, err := m.store("n0").Repair(t.Context(), m.Missing)
 	if err != nil || first.Looked == 0 || first.Failed == 0 {
@@ -58,7 +58,7 @@ func TestCopiesAreMadeAnew(t *testing.T) {
 		made += r.Copied
 	}
 	for _, key := range keys {
-		on := m.on(key)
+		on := m.nodesWith(key)
 		for _, want := range m.holders(key) {
 			if !slices.Contains(on, want) {
 				t.Errorf("%s is on %v, not on %s", key, on, want)
@@ -122,7 +122,7 @@ func TestScrubReplacesWhatIsDamaged(t *testing.T) {
 	if damaged != 1 || lost != 0 || err != nil {
 		t.Errorf("%d damaged, %d lost, %v", damaged, lost, err)
 	}
-	if diff := cmp.Diff([]string{"n0", "n1", "n2"}, m.on(keys[1])); diff != "" {
+	if diff := cmp.Diff([]string{"n0", "n1", "n2"}, m.nodesWith(keys[1])); diff != "" {
 		t.Error(diff)
 	}
 	n := 0
@@ -137,7 +137,7 @@ func TestScrubReplacesWhatIsDamaged(t *testing.T) {
 	}
 }
 
-// fakeBeyond has contents by their keys.
+// fakeBeyond is an external store that maps keys to contents.
 type fakeBeyond map[string]string
 
 func (f fakeBeyond) Get(_ context.Context, key string) (io.ReadCloser, error) {
@@ -153,7 +153,7 @@ func (f fakeBeyond) Keeps(_ context.Context, key string) (bool, error) {
 	return ok, nil
 }
 
-// A blob that is kept beyond the nodes needs no copies on them, unless it is leased.
+// A blob that is in an external store needs no copies on the nodes, unless it is leased.
 func TestWhatIsKeptBeyondIsNotCopiedAnew(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -170,10 +170,10 @@ func TestWhatIsKeptBeyondIsNotCopiedAnew(t *testing.T) {
 	if r, err := n0.Repair(t.Context(), m.Missing); err != nil || r.Copied != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
-	if got := len(m.on(kept)); got != 1 {
+	if got := len(m.nodesWith(kept)); got != 1 {
 		t.Errorf("on %d nodes", got)
 	}
-	if got := len(m.on(alone)); got != 3 {
+	if got := len(m.nodesWith(alone)); got != 3 {
 		t.Errorf("on %d nodes", got)
 	}
 	r, _, err := n0.Open(t.Context(), kept) // leases it

@@ -36,7 +36,7 @@ func local(t testing.TB) *Local {
 	return l
 }
 
-// TestConformance holds every kind of store to the contract of Store.
+// TestConformance checks every implementation against the contract of Store.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, make := range map[string]func(*testing.T) Store{
@@ -54,7 +54,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// dropped has nodes that keep nothing: it is all beyond them.
+// dropped is a mesh whose nodes keep no blobs: all blobs are in the external store.
 type dropped struct {
 	*Mesh
 	beyond fakeBeyond
@@ -63,20 +63,20 @@ type dropped struct {
 
 func newDropped(t *testing.T) *dropped {
 	d := &dropped{newMesh(t, 1).store("n0"), fakeBeyond{}, &sync.Mutex{}}
-	d.Beyond = locked{d}
+	d.Beyond = lockedBeyond{d}
 	return d
 }
 
-// locked is what d has beyond.
-type locked struct{ d *dropped }
+// lockedBeyond accesses the external store of d under its mutex.
+type lockedBeyond struct{ d *dropped }
 
-func (l locked) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (l lockedBeyond) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
 	return l.d.beyond.Get(ctx, key)
 }
 
-func (l locked) Keeps(ctx context.Context, key string) (bool, error) {
+func (l lockedBeyond) Keeps(ctx context.Context, key string) (bool, error) {
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
 	return l.d.beyond.Keeps(ctx, key)
@@ -126,7 +126,7 @@ func (s split) Has(ctx context.Context, key string) (bool, error) { return s.r.H
 func conform(t *testing.T, s Store) {
 	ctx := t.Context()
 	for _, content := range [][]byte{nil, []byte("x"), []byte("hello"), bytes.Repeat([]byte("0123456789abcdef"), 1<<15)} {
-		for range 2 { // again does no harm
+		for range 2 { // Put is idempotent
 			key, size, err := s.Put(ctx, bytes.NewReader(content))
 			must(t, err)
 			if key != KeyOf(content) || size != int64(len(content)) {
@@ -204,7 +204,7 @@ func FuzzKeys(f *testing.F) {
 	})
 }
 
-// TestNothingLeavesTheDirectory even if there are symbolic links in it.
+// No operation escapes the directory, even if it contains symbolic links.
 func TestNothingLeavesTheDirectory(t *testing.T) {
 	t.Parallel()
 	outside := t.TempDir()
@@ -230,7 +230,7 @@ func TestNothingLeavesTheDirectory(t *testing.T) {
 	}
 }
 
-// TestDamageIsNeverServed: each flipped or missing byte is noticed, and a new put heals it.
+// Every flipped or missing byte is detected, and another Put repairs the blob.
 func TestDamageIsNeverServed(t *testing.T) {
 	t.Parallel()
 	l := local(t)

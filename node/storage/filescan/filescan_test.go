@@ -18,7 +18,7 @@ import (
 // epoch is second 0 of the tests.
 const epoch = 1_000_000_000
 
-// at returns a file that was written in a second, as a server lists it whose ETags are the content.
+// at returns a file written at the given second, as listed by a server whose ETags are the content.
 func at(second int64, path, content string) File {
 	return File{Path: "/" + path, Size: int64(len(content)), Modified: (epoch + second) * 1000, Touched: (epoch + second) * 1e9, ETag: "=" + content}
 }
@@ -34,12 +34,12 @@ func movedTo(path string, f File) File {
 	return f
 }
 
-// watcher is a trigger whose state goes through its stored form between polls.
+// watcher is a trigger whose state is serialized between polls.
 type watcher struct {
 	*testing.T
 	source  state.Source
 	parts   map[string][]byte
-	written int // parts, by the latest poll
+	written int // parts written by the latest poll
 	last    *Poll
 
 	upgradedAt int64
@@ -89,7 +89,7 @@ func (w *watcher) compare(second int64, listing *Listing) string {
 	return strings.Join(groups, " | ")
 }
 
-// step is a poll, with the runs that it has to start.
+// step is a poll and the runs that it must start.
 type step struct {
 	second int64
 	files  []File
@@ -201,7 +201,7 @@ func TestWideningThePattern(t *testing.T) {
 	}
 }
 
-// released returns the state that version 0.1.0 has after the runs of some files.
+// released returns the state that version 0.1.0 has after starting runs for files.
 func released(files ...File) map[string][]byte {
 	stamps, parts := map[identity]int64{}, map[string][]byte{}
 	for _, f := range files {
@@ -286,8 +286,8 @@ func TestUnreadableFiles(t *testing.T) {
 	}
 }
 
-// Files come, go and come back in numbers at which the tables are split and joined. Each gets one
-// run, and a new one rewrites one part of each table.
+// Files are added, removed and added again in numbers that make the tables split and merge. Each
+// file gets one run, and a new file rewrites one part of each table.
 func TestEachFileGetsOneRun(t *testing.T) {
 	t.Parallel()
 	rng, w, runs := rand.New(rand.NewPCG(1, 1)), &watcher{T: t}, map[string]int{}

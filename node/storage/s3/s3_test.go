@@ -24,7 +24,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// server is a fake S3 behind a check of each request, which answers itself if it returns false.
+// server starts a fake S3 server that passes each request to check first. If check returns false,
+// it has written the response.
 func server(t *testing.T, check func(http.ResponseWriter, *http.Request) bool, options ...gofakes3.Option) (*httptest.Server, *s3mem.Backend) {
 	t.Helper()
 	store := s3mem.New()
@@ -44,8 +45,7 @@ func server(t *testing.T, check func(http.ResponseWriter, *http.Request) bool, o
 	return srv, store
 }
 
-// connect opens a bucket at an address. All connections lead to the fake server, whatever the
-// address says.
+// connect opens a bucket at a URL. All connections go to the fake server, regardless of the URL.
 func connect(t *testing.T, srv *httptest.Server, address, bucket string, cloud credentials.Provider) *Bucket {
 	t.Helper()
 	endpoint, err := url.Parse(address)
@@ -63,7 +63,7 @@ func connect(t *testing.T, srv *httptest.Server, address, bucket string, cloud c
 	return b
 }
 
-func all(http.ResponseWriter, *http.Request) bool { return true }
+func allowAll(http.ResponseWriter, *http.Request) bool { return true }
 
 func read(t *testing.T, b *Bucket, key string) ([]byte, error) {
 	t.Helper()
@@ -75,12 +75,12 @@ func read(t *testing.T, b *Bucket, key string) ([]byte, error) {
 	return text, errors.Join(err, r.Close())
 }
 
-// broken ends with an error after some bytes.
-type broken struct{ left int }
+// brokenReader fails after a number of bytes.
+type brokenReader struct{ left int }
 
 var errBroken = errors.New("the source broke")
 
-func (b *broken) Read(p []byte) (int, error) {
+func (b *brokenReader) Read(p []byte) (int, error) {
 	if b.left == 0 {
 		return 0, errBroken
 	}
@@ -89,9 +89,9 @@ func (b *broken) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestGoogle: Google takes a chunked request with a signature of version 4 only if it says how
-// large the content is. Uploads in parts are like those of Amazon. To remove what is not there is
-// an error. https://cloud.google.com/storage/docs/xml-api/put-object,
+// Google accepts a chunked request with a version 4 signature only if it declares the content
+// length. Multipart uploads work as on Amazon. Deleting a missing object is an error.
+// https://cloud.google.com/storage/docs/xml-api/put-object,
 // https://cloud.google.com/storage/docs/multipart-uploads
 func TestGoogle(t *testing.T) {
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
@@ -120,13 +120,13 @@ func TestGoogle(t *testing.T) {
 		}
 	}
 	for _, length := range []int{0, 1, part, 2*part + 1} {
-		if err := b.Put(t.Context(), "broken", -1, &broken{length}); !errors.Is(err, errBroken) {
+		if err := b.Put(t.Context(), "broken", -1, &brokenReader{length}); !errors.Is(err, errBroken) {
 			t.Errorf("%d bytes and then an error: %v", length, err)
 		}
 	}
 	for _, length := range []int64{0, 5, part, part + 5} {
 		for _, size := range []int64{length + 1, part + 9} {
-			if err := b.Put(t.Context(), "broken", size, io.LimitReader(&broken{int(length)}, length)); err == nil {
+			if err := b.Put(t.Context(), "broken", size, io.LimitReader(&brokenReader{int(length)}, length)); err == nil {
 				t.Errorf("an object with %d of %d bytes was written", length, size)
 			}
 		}
@@ -139,8 +139,8 @@ func TestGoogle(t *testing.T) {
 	}
 }
 
-// TestPathOfTheServer: the path of the address comes before the name of the bucket, and is signed
-// with the rest, as by other tools.
+// The path of the endpoint URL precedes the bucket name and is included in the signature, as in
+// other tools.
 func TestPathOfTheServer(t *testing.T) {
 	const below = "/storage/v1/s3 ü"
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
@@ -170,8 +170,8 @@ func TestPathOfTheServer(t *testing.T) {
 	}
 }
 
-// signature is that of a request as its receiver computes it, from the headers that the sender has
-// signed. https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
+// signature computes the signature of a request as its receiver does, from the headers that the
+// sender signed. https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
 func signature(r *http.Request, secret string) string {
 	_, scope, _ := strings.Cut(r.Header.Get("Authorization"), "/") // DATE/REGION/s3/aws4_request, SignedHeaders=A;B, Signature=...
 	scope, names, _ := strings.Cut(scope, ", SignedHeaders=")
@@ -200,10 +200,9 @@ func hash(key []byte, text string) []byte {
 	return h.Sum(nil)
 }
 
-// TestAddressWithTheBucket: some providers show the address of a bucket where that of the server is
-// needed.
+// Some providers show the URL of a bucket where the URL of the server is needed.
 func TestAddressWithTheBucket(t *testing.T) {
-	srv, store := server(t, all)
+	srv, store := server(t, allowAll)
 	if err := connect(t, srv, srv.URL+"/bucket", "bucket", &credentials.EnvAWS{}).Put(t.Context(), "key", -1, strings.NewReader("text")); err != nil {
 		t.Fatal(err)
 	}
@@ -212,9 +211,9 @@ func TestAddressWithTheBucket(t *testing.T) {
 	}
 }
 
-// TestMissing: a missing object is no error, but a missing bucket is one.
+// A missing object is not an error, but a missing bucket is.
 func TestMissing(t *testing.T) {
-	srv, _ := server(t, all)
+	srv, _ := server(t, allowAll)
 	b, nowhere := connect(t, srv, srv.URL, "bucket", &credentials.EnvAWS{}), connect(t, srv, srv.URL, "nowhere", &credentials.EnvAWS{})
 	if there, err := b.Has(t.Context(), "key"); there || err != nil {
 		t.Error(there, err)
@@ -230,7 +229,7 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// TestRefused: keys that may write but not list get 403 for an object that is missing.
+// Credentials that may write but not list get 403 for a missing object.
 // https://docs.aws.amazon.com/AmazonS3/latest/API/API_HeadObject.html
 func TestRefused(t *testing.T) {
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
@@ -254,10 +253,10 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestWithoutKeys: where no cloud answers, that costs time once and not with each request, and the
-// error names the reason.
+// If no cloud credential service responds, the delay occurs once instead of on every request, and
+// the error gives the reason.
 func TestWithoutKeys(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and never answers
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -270,7 +269,7 @@ func TestWithoutKeys(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", t.TempDir()+"/none")
-	asked := &counted{Provider: &credentials.IAM{Endpoint: "http://" + silent.Addr().String(), Client: &http.Client{Timeout: 50 * time.Millisecond}}}
+	asked := &countingProvider{Provider: &credentials.IAM{Endpoint: "http://" + silent.Addr().String(), Client: &http.Client{Timeout: 50 * time.Millisecond}}}
 	b := connect(t, srv, srv.URL, "bucket", asked)
 	for range 3 {
 		if _, err := b.Has(t.Context(), "key"); err == nil || !strings.Contains(err.Error(), "There are no keys") {
@@ -282,27 +281,27 @@ func TestWithoutKeys(t *testing.T) {
 	}
 }
 
-// counted counts how often keys are asked for.
-type counted struct {
+// countingProvider counts the requests for credentials.
+type countingProvider struct {
 	credentials.Provider
 	mu    sync.Mutex
 	times int
 }
 
-func (c *counted) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+func (c *countingProvider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	c.mu.Lock()
 	c.times++
 	c.mu.Unlock()
 	return c.Provider.RetrieveWithCredContext(cc)
 }
 
-// TestKeysOutliveTheCloud: if the cloud does not answer when keys are renewed, those that are still
-// valid are used.
+// If the cloud does not respond when credentials are refreshed, those that are still valid are
+// used.
 func TestKeysOutliveTheCloud(t *testing.T) {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ACCESS_KEY", "AWS_SECRET_KEY"} {
 		t.Setenv(name, "")
 	}
-	cloud := &once{}
+	cloud := &oneShotProvider{}
 	k := credentials.New(&credentialChain{Chain: credentials.Chain{Providers: []credentials.Provider{cloud}}})
 	for range 3 {
 		if v, err := k.GetWithContext(nil); v.AccessKeyID != "id" || err != nil {
@@ -314,14 +313,16 @@ func TestKeysOutliveTheCloud(t *testing.T) {
 	}
 }
 
-// once gives keys that have to be renewed at once, and then no others.
-type once struct{ times int }
+// oneShotProvider returns credentials that need an immediate refresh, and none after that.
+type oneShotProvider struct{ times int }
 
-func (o *once) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+func (o *oneShotProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
 	if o.times++; o.times > 1 {
 		return credentials.Value{}, errors.New("no answer")
 	}
 	return credentials.Value{AccessKeyID: "id", SecretAccessKey: "secret", Expiration: time.Now().Add(time.Hour)}, nil
 }
-func (o *once) Retrieve() (credentials.Value, error) { return o.RetrieveWithCredContext(nil) }
-func (o *once) IsExpired() bool                      { return true }
+func (o *oneShotProvider) Retrieve() (credentials.Value, error) {
+	return o.RetrieveWithCredContext(nil)
+}
+func (o *oneShotProvider) IsExpired() bool { return true }

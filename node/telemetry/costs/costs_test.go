@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
-// added adds up six runs of a report that grows, the latest first, and one run of something else.
-func added(t *testing.T, by string, limit int) apitype.Costs {
+// sampleCosts sums six runs of a growing report, latest first, and one run of another workflow.
+func sampleCosts(t *testing.T, by string, limit int) apitype.Costs {
 	t.Helper()
 	sum, err := NewSum(by)
 	if err != nil {
@@ -38,7 +38,7 @@ func TestRows(t *testing.T) {
 		"label":      "team=sales 6 60, year=2026 6 60,  1 2",
 		"label:year": "year=2026 6 60,  1 2",
 	} {
-		doc := added(t, by, 10)
+		doc := sampleCosts(t, by, 10)
 		var rows []string
 		for _, r := range doc.Rows {
 			rows = append(rows, fmt.Sprintf("%s %d %d", r.Name, r.Runs, r.CPUMs))
@@ -54,7 +54,7 @@ func TestRows(t *testing.T) {
 
 func TestOverTime(t *testing.T) {
 	t.Parallel()
-	doc := added(t, "workflow", 1)
+	doc := sampleCosts(t, "workflow", 1)
 	r := doc.Rows[0]
 	if r.MemoryMedian != 35 || r.MemoryHighest != 60 || *r.MemoryTrend != 150 || *r.CPUTrend != 0 || r.CPUMsMedian != 10 || r.MemoryOverTime[2] != 20 {
 		t.Errorf("%+v", r)

@@ -10,9 +10,9 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 )
 
-// TestReadingBackGivesThePlainList: the lines of three writers, each in one to three of four
-// journals, some twice. What was there is read back in pages of any size, while more arrives, which
-// Later reads. Together they are the plain list of all lines, in order.
+// Three writers write each line to one to three of four journals, some lines twice. Existing lines
+// are read backward in pages of any size while more arrive, which Later reads. Together they form
+// the complete list of lines, in order.
 func TestReadingBackGivesThePlainList(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(40) {
@@ -27,13 +27,13 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 		var all []Entry
 		now, last := int64(1000), 0
 		steady, holders := rng.IntN(2) == 0, make([][]int, 3)
-		busy := steady && rng.IntN(2) == 0 // one writer is late with all that it has
+		busy := steady && rng.IntN(2) == 0 // all lines of one writer arrive late
 		var late []Entry
 		write := func(n int) {
 			for range n {
 				w := rng.IntN(3)
 				now += int64(rng.IntN(4))
-				if w != last { // lines of one moment have no order between writers
+				if w != last { // lines of different writers with equal timestamps are unordered
 					now, last = now+1, w
 				}
 				e := line("r", fmt.Sprintf("r:%d:1", w+1), now, fmt.Sprint("line ", 1000+len(all)))
@@ -49,7 +49,7 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 				}
 				for _, n := range holders[w] {
 					for range 1 + rng.IntN(8)/7 {
-						keep(t, nodes[n], e)
+						mustAppend(t, nodes[n], e)
 					}
 				}
 			}
@@ -68,7 +68,7 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 		write(rng.IntN(200))
 		for _, e := range late {
 			for _, n := range holders[0] {
-				keep(t, nodes[n], e)
+				mustAppend(t, nodes[n], e)
 			}
 		}
 		back, f := filter, filterOf(t, filter)
@@ -99,7 +99,7 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 			return e.Level < f.Level || f.Until > 0 && e.Timestamp >= f.Until || !f.matchesSteps(e.ExecutionID) || !f.matchesText(e, func() bool { return false })
 		})
 		slices.SortFunc(want, inOrder)
-		if !steady || busy && back.filtered() { // a line may come late after its journals have changed, or when it was late and others were left out
+		if !steady || busy && back.filtered() { // a line may arrive late after its journals have changed, or if it was late and others were filtered out
 			slices.SortFunc(got, inOrder)
 		}
 		if diff := gocmp.Diff(texts(want), texts(got)); diff != "" {

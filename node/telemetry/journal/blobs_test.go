@@ -35,7 +35,7 @@ func TestReferencesNameWhatEntriesNeed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
-	keep(t, j, line("r", "e", 1, "plain"), withBlob("r", "b1", "f1"), withBlob("other", "b2", "f2"))
+	mustAppend(t, j, line("r", "e", 1, "plain"), withBlob("r", "b1", "f1"), withBlob("other", "b2", "f2"))
 	want := []string{"b1", "b2", "f1", "f2"}
 	if diff := cmp.Diff(want, referred(t, j)); diff != "" {
 		t.Error(diff)
@@ -47,13 +47,13 @@ func TestReferencesNameWhatEntriesNeed(t *testing.T) {
 	}
 }
 
-// TestReferencesOfSegmentsWithManyBlobs: what the index does not hold is read from the file.
+// References that the index does not hold are read from the file.
 func TestReferencesOfSegmentsWithManyBlobs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
 	for i := range maxBlobKeys {
-		keep(t, j, withBlob("r", fmt.Sprint("b", i), fmt.Sprint("f", i)))
+		mustAppend(t, j, withBlob("r", fmt.Sprint("b", i), fmt.Sprint("f", i)))
 	}
 	if got := len(referred(t, j)); got != 2*maxBlobKeys {
 		t.Errorf("%d keys", got)
@@ -64,16 +64,16 @@ func TestReferencesOfSegmentsWithManyBlobs(t *testing.T) {
 	}
 }
 
-// TestReferencesFailRatherThanForget: an unreadable segment must not look like one without blobs.
+// An unreadable segment must not be mistaken for one without blobs.
 func TestReferencesFailRatherThanForget(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
-	keep(t, j, withBlob("r", "b", "f"))
+	mustAppend(t, j, withBlob("r", "b", "f"))
 	j.Stop()
 	first := segmentFile(t, dir)
 	j = open(t, dir, Options{})
-	keep(t, j, withBlob("r", "b2", "f2")) // so that the first is no tail that Open reads
+	mustAppend(t, j, withBlob("r", "b2", "f2")) // so that the first segment is not a tail that Open reads
 	j.Stop()
 	again := open(t, dir, Options{})
 	must(t, os.Remove(first))
@@ -83,13 +83,13 @@ func TestReferencesFailRatherThanForget(t *testing.T) {
 	}
 }
 
-// TestReferencesEndWithTheirSegments: what the cap has dropped needs no blob.
+// Entries that the size limit has dropped no longer reference blobs.
 func TestReferencesEndWithTheirSegments(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{MaxBytes: 64 << 10})
-	keep(t, j, withBlob("r", "first", "f"))
+	mustAppend(t, j, withBlob("r", "first", "f"))
 	for i := range 2000 {
-		keep(t, j, withBlob("r", fmt.Sprint("b", i), fmt.Sprint("f", i)))
+		mustAppend(t, j, withBlob("r", fmt.Sprint("b", i), fmt.Sprint("f", i)))
 		if i%10 == 0 {
 		}
 	}

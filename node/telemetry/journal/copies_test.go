@@ -15,9 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCopiesAreShownOnce: three writers, each entry in one to three of four journals, some twice,
-// some late; clocks that jump, filters, pages of any size, a journal that is away and comes back.
-// Each matching entry is shown once, and each execution's in order where nothing was away.
+// Three writers write each entry to one to three of four journals, some twice and some late. The
+// test varies clock jumps, filters and page sizes, and makes one journal temporarily unavailable.
+// Each matching entry is returned once and, if no journal was unavailable, in order within its
+// execution.
 func TestCopiesAreShownOnce(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {
@@ -33,7 +34,7 @@ func TestCopiesAreShownOnce(t *testing.T) {
 			away = rng.IntN(4)
 		}
 		got := readCopies(t, rng, nodes, away, level)
-		if away >= 0 { // what came back with it is late
+		if away >= 0 { // entries of the journal that returned are late
 			for _, texts := range got {
 				slices.Sort(texts)
 			}
@@ -65,8 +66,8 @@ func writeCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, level int) map[
 			holders[w] = rng.Perm(4)[:1+rng.IntN(3)]
 		}
 		for _, n := range holders[w] {
-			for range 1 + rng.IntN(8)/7 { // an answer was lost
-				keep(t, nodes[n], e)
+			for range 1 + rng.IntN(8)/7 { // a response was lost
+				mustAppend(t, nodes[n], e)
 			}
 		}
 	}
@@ -120,13 +121,13 @@ func TestKeepFailsWithItsDisk(t *testing.T) {
 		t.Fatalf("a full disk: %v", err)
 	}
 	full = false
-	keep(t, j, line("r", "e", 2, "second"))
+	mustAppend(t, j, line("r", "e", 2, "second"))
 	if got := texts(readAll(t, j, Query{RunID: "r"})); len(got) != 1 {
 		t.Errorf("the journal has %q", got)
 	}
 }
 
-// TestKeepEndsWithItsContext: a disk that hangs holds up no caller for longer than its context.
+// A hanging disk blocks a caller only until its context is done.
 func TestKeepEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	j, err := Open(t.TempDir(), quiet(), Options{})
@@ -149,7 +150,7 @@ func TestLinesAreFilteredByLevelAndPattern(t *testing.T) {
 	low, high, plain := withBlob("r", "b", "f"), line("r", "e", 2, "read {n} of {what}"), line("r", "e", 3, "")
 	high.Level, plain.Template = 4, nil
 	high.Values = map[string]Value{"n": {Type: "raw", Data: []byte("12")}, "what": {Type: "raw", Data: []byte(`"mails"`)}, "at": {Type: "raw", Data: []byte(`[1, 2]`)}}
-	keep(t, j, low, high, plain)
+	mustAppend(t, j, low, high, plain)
 	for _, c := range []struct {
 		q    Query
 		want int
@@ -189,7 +190,7 @@ func TestSeenNumbers(t *testing.T) {
 			}
 		}
 	}
-	for s := range uint64(1000) { // more holes than a cursor may have
+	for s := range uint64(1000) { // more gaps than a cursor may have
 		n = n.add(1000+3*s, 1000+3*s)
 	}
 	if len(n) != maxSpans || !n.has(3997) || !n.valid() {

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// segmentFile returns the only segment that holds bytes.
+// segmentFile returns the only non-empty segment.
 func segmentFile(t *testing.T, dir string) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*", "*.log"))
@@ -30,7 +30,7 @@ func fill(t *testing.T, dir string, n int) (file string, whole []byte, ends []in
 	j, err := Open(dir, quiet(), Options{})
 	must(t, err)
 	for i := range n {
-		keep(t, j, line("r", "e", int64(i), fmt.Sprint("line ", i)))
+		mustAppend(t, j, line("r", "e", int64(i), fmt.Sprint("line ", i)))
 		ends = append(ends, int(j.Stats().Bytes))
 	}
 	j.Stop()
@@ -88,8 +88,8 @@ func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 	}
 }
 
-// writeForEver is the process that the next test kills: it says what it has kept.
-func writeForEver(dir string) {
+// writeForever is the process that the next test kills. It prints what it has stored.
+func writeForever(dir string) {
 	j, err := Open(dir, quiet(), Options{})
 	for i := 0; err == nil; i++ {
 		var l Line
@@ -131,7 +131,7 @@ func TestKeptEntriesSurviveKill(t *testing.T) {
 		want := 0
 		for _, e := range got {
 			if e.Timestamp == 0 {
-				want = 0 // the next process began
+				want = 0 // the next process started
 			}
 			if e.Timestamp != int64(want) {
 				t.Fatalf("round %d: line %d where %d belongs", round, e.Timestamp, want)
@@ -144,7 +144,7 @@ func TestKeptEntriesSurviveKill(t *testing.T) {
 	}
 }
 
-// TestFailedWritesCanBeRepeated: half a record is written, then the disk works again.
+// Half a record is written, and then the disk recovers.
 func TestFailedWritesCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv("JOURNAL_TEST_WRITER"); dir != "" {
-		writeForEver(dir)
+		writeForever(dir)
 		return
 	}
 	goleak.VerifyTestMain(m)
@@ -41,8 +41,8 @@ func line(run, execution string, ts int64, text string) Entry {
 	return Entry{RunID: run, ExecutionID: execution, WorkspaceID: "w1", Timestamp: ts, Level: 1, Template: &text}
 }
 
-// keep writes entries, all at once.
-func keep(t testing.TB, j *Journal, entries ...Entry) {
+// mustAppend appends entries in one call.
+func mustAppend(t testing.TB, j *Journal, entries ...Entry) {
 	t.Helper()
 	must(t, j.Append(t.Context(), encoded(t, entries...)...))
 }
@@ -102,8 +102,8 @@ func TestEntriesComeBackAsTheyWere(t *testing.T) {
 		}},
 		{RunID: "r", ExecutionID: "r:2:1", WorkspaceID: "w2", Timestamp: 3},
 	}
-	keep(t, j, want...)
-	keep(t, j, line("other", "e9", 1, "not mine"))
+	mustAppend(t, j, want...)
+	mustAppend(t, j, line("other", "e9", 1, "not mine"))
 	for what, q := range map[string]struct {
 		q    Query
 		want []Entry
@@ -143,7 +143,7 @@ func TestCursorsHoldOverPagesAndRestarts(t *testing.T) {
 				want = append(want, text)
 				batch = append(batch, line("run", "e", int64(rng.IntN(9)), text), line(fmt.Sprint("run", rng.IntN(40)), "x", 0, text))
 			}
-			keep(t, j, batch...)
+			mustAppend(t, j, batch...)
 			if rng.IntN(3) == 0 {
 			}
 			p, err := j.Query(t.Context(), Query{RunID: "run", After: cursor, Limit: 1 + rng.IntN(7)})
@@ -167,7 +167,7 @@ func TestCursorsHoldOverPagesAndRestarts(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
-	keep(t, j, line("r", "e", 1, "x"))
+	mustAppend(t, j, line("r", "e", 1, "x"))
 	j.Stop()
 	j.Stop()
 	if err := j.Append(t.Context(), encoded(t, line("r", "e", 1, "x"))...); !errors.Is(err, ErrStopped) {
@@ -190,28 +190,28 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestOversizedEntryIsCut: one line cannot make a record that is too large to be read.
+// A single line cannot produce a record that is too large to read.
 func TestOversizedEntryIsCut(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	big := line("r", "e", 1, strings.Repeat("\x01é", maxEntry))
-	keep(t, j, line("r", "e", 0, "before"), big, line("r", "e", 2, "after"))
+	mustAppend(t, j, line("r", "e", 0, "before"), big, line("r", "e", 2, "after"))
 	got := readAll(t, j, Query{RunID: "r"})
 	if len(got) != 3 || !strings.Contains(*got[1].Template, "[cut: the entry had") || *got[2].Template != "after" {
 		t.Errorf("got %d entries", len(got))
 	}
 }
 
-// TestCapDropsTheOldest: what remains is a contiguous end of the log.
+// The remaining entries are a contiguous suffix of the log.
 func TestCapDropsTheOldest(t *testing.T) {
 	t.Parallel()
 	const limit = 256 << 10
 	j := open(t, t.TempDir(), Options{MaxBytes: limit})
 	n := 0
-	keep(t, j, line("early", "e", 0, "in a shard that is written no more"))
+	mustAppend(t, j, line("early", "e", 0, "in a shard that is written no more"))
 	for range 300 {
 		for range 10 {
-			keep(t, j, line("run", "e", int64(n), fmt.Sprint(n, strings.Repeat(".", 200))), line(fmt.Sprint("r", n%50), "e", 0, "noise"))
+			mustAppend(t, j, line("run", "e", int64(n), fmt.Sprint(n, strings.Repeat(".", 200))), line(fmt.Sprint("r", n%50), "e", 0, "noise"))
 			n++
 		}
 		if s := j.Stats(); s.Bytes > limit {
@@ -252,7 +252,7 @@ func TestSubscribersHearOfTheirRun(t *testing.T) {
 	defer cancel()
 	other, cancelOther := j.Subscribe("s")
 	defer cancelOther()
-	keep(t, j, line("r", "e", 1, "x"))
+	mustAppend(t, j, line("r", "e", 1, "x"))
 	<-mine
 	if p, err := j.Query(t.Context(), Query{RunID: "r"}); err != nil || len(p.Entries) != 1 {
 		t.Errorf("after the signal: %v %v", p, err)
@@ -269,6 +269,6 @@ func BenchmarkKeep(b *testing.B) {
 	e := line("run", "execution", 1, strings.Repeat("x", 80))
 	b.ReportAllocs()
 	for range b.N {
-		keep(b, j, e)
+		mustAppend(b, j, e)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMergedPagesLoseAndRepeatNothing: three journals with clocks that jump, pages of random size,
-// a journal that is silent for a while; each execution's lines come once and in order.
+// Three journals have clocks that jump, pages have random sizes, and one journal is temporarily
+// unavailable. Each execution's lines are returned once and in order.
 func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
@@ -26,7 +26,7 @@ func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 				execution := fmt.Sprint(n, ".", rng.IntN(2))
 				text := fmt.Sprint(execution, " line ", i)
 				want[execution] = append(want[execution], text)
-				keep(t, j, line("r", execution, ts, text))
+				mustAppend(t, j, line("r", execution, ts, text))
 				if rng.IntN(4) == 0 {
 				}
 			}
@@ -38,7 +38,7 @@ func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 			var pages []Page
 			for n, j := range nodes {
 				if n == 1 && step < 3 {
-					continue // cannot be asked now
+					continue // unavailable for now
 				}
 				p, err := j.Query(t.Context(), Query{RunID: "r", After: cursor, Limit: limit})
 				must(t, err)

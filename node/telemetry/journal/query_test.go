@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// countedContext ends when it is asked for the n-th time whether it has.
+// countedContext is done from the n-th call of Err.
 type countedContext struct {
 	context.Context
 	asked, n int
@@ -25,7 +25,7 @@ func TestQueryEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	for i := range 500 {
-		keep(t, j, line("r", "e", int64(i), strings.Repeat("a", 1000)))
+		mustAppend(t, j, line("r", "e", int64(i), strings.Repeat("a", 1000)))
 	}
 	for _, grep := range []string{"", "nothing", `(a{1,20}){1,20}b$`} {
 		ctx := &countedContext{Context: t.Context(), n: 10}
@@ -39,21 +39,21 @@ func TestQueryEndsWithItsRequest(t *testing.T) {
 	}
 }
 
-// TestSearchReadsOn: what a search leaves out does not fill its page, and the next one begins
-// behind it.
+// Entries that a search filters out do not count toward its page, and the next search resumes after
+// them.
 func TestSearchReadsOn(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	text := strings.Repeat("<ordinary>", 10_000)
 	for i := range 2 * maxPageBytes / len(text) {
-		keep(t, j, line("r", "r:1:1", int64(i), text))
+		mustAppend(t, j, line("r", "r:1:1", int64(i), text))
 	}
 	const now = 1 << 20
 	wrong := line("r", "r:2:1", now, "the <needle> & more")
 	wrong.Level = 4
 	template := "the {what} & more"
 	filled := Entry{RunID: "r", ExecutionID: "r:3:1", Timestamp: now, Level: 1, Template: &template, Values: map[string]Value{"what": {Type: "raw", Data: []byte(`"<needle>"`)}}}
-	keep(t, j, wrong, filled)
+	mustAppend(t, j, wrong, filled)
 	for _, c := range []struct {
 		query Query
 		want  int // of wrong and filled
@@ -80,8 +80,8 @@ func TestTheLastEntries(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	text := strings.Repeat("x", 100_000)
-	for i := range 90 { // of more than one segment
-		keep(t, j, line("r", "r:1:1", int64(i), fmt.Sprint(i, " ", text)), line("r", "r:2:1", int64(i), "another"), line("r2", "r2:1:1", 0, "another run"))
+	for i := range 90 { // spans more than one segment
+		mustAppend(t, j, line("r", "r:1:1", int64(i), fmt.Sprint(i, " ", text)), line("r", "r:2:1", int64(i), "another"), line("r2", "r2:1:1", 0, "another run"))
 	}
 	for last, first := range map[int]int{1: 89, 50: 40, 90: 0, 500: 0} {
 		page, err := j.Query(t.Context(), Query{RunID: "r", ExecutionID: "r:1:1", Last: last})
@@ -99,12 +99,11 @@ func TestTheLastEntries(t *testing.T) {
 	}
 }
 
-// TestSearchSeesWhatPeopleSee: codes that colour a text do not stand between its words, and can be
-// searched for, too.
+// Color codes do not separate the words of a line, and can themselves be searched for.
 func TestSearchSeesWhatPeopleSee(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
-	keep(t, j, line("r", "r:1:1", 1, "\x1b[36msales\x1b[0m low"), line("r", "r:1:1", 2, "sales \x1b[2J high"), line("r", "r:1:1", 3, "ÉTÉ"))
+	mustAppend(t, j, line("r", "r:1:1", 1, "\x1b[36msales\x1b[0m low"), line("r", "r:1:1", 2, "sales \x1b[2J high"), line("r", "r:1:1", 3, "ÉTÉ"))
 	for grep, want := range map[string]int{"sales low": 1, "(?i)SALES LOW": 1, "^sales": 2, `\x1b\[36m`: 1, "sales high": 0, "(?i)été": 1} {
 		page, err := j.Query(t.Context(), Query{RunID: "r", Grep: grep})
 		must(t, err)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestRetireDropsWhatNobodyWants: only whole segments of runs that are gone, that are old enough
-// and not written any more; cursors stay true over it and over a restart.
+// Only whole segments are dropped, if their runs are gone and they are old enough and no longer
+// written to. Cursors stay valid across this and across a restart.
 func TestRetireDropsWhatNobodyWants(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -20,10 +20,10 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 			neighbour = run
 		}
 	}
-	write := func(runs ...string) { // a segment
+	write := func(runs ...string) { // writes one segment
 		j := open(t, dir, Options{})
 		for _, run := range runs {
-			keep(t, j, line(run, "e", 1, "of "+run))
+			mustAppend(t, j, line(run, "e", 1, "of "+run))
 		}
 		j.Stop()
 	}
@@ -31,7 +31,7 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 	write("old", neighbour)
 	write("old", "old")
 	j := open(t, dir, Options{})
-	keep(t, j, line("old", "e", 2, "still written"))
+	mustAppend(t, j, line("old", "e", 2, "still written"))
 	first, err := j.Query(t.Context(), Query{RunID: "old", Limit: 1})
 	must(t, err)
 
@@ -59,13 +59,13 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 	}
 }
 
-// TestRetireKeepsTheNewestNumber: otherwise a segment of the next process would get it, and cursors
-// would lie.
+// The newest segment number is kept. Otherwise the next process would reuse it, and cursors would
+// be wrong.
 func TestRetireKeepsTheNewestNumber(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
-	keep(t, j, line("r", "e", 1, "x"))
+	mustAppend(t, j, line("r", "e", 1, "x"))
 	p, err := j.Query(t.Context(), Query{RunID: "r"})
 	must(t, err)
 	j.Stop()
@@ -75,14 +75,13 @@ func TestRetireKeepsTheNewestNumber(t *testing.T) {
 	}
 	j.Stop()
 	j = open(t, dir, Options{})
-	keep(t, j, line("r", "e", 2, "y"))
+	mustAppend(t, j, line("r", "e", 2, "y"))
 	if got := texts(readAll(t, j, Query{RunID: "r", After: p.Cursor})); len(got) != 1 || got[0] != "y" {
 		t.Errorf("behind the cursor: %q", got)
 	}
 }
 
-// TestRetirePassesOverDamage: a damaged record holds nothing that could be read; a file that cannot
-// be read stays.
+// A damaged record holds nothing readable and is skipped. A file that cannot be read is kept.
 func TestRetirePassesOverDamage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -90,7 +89,7 @@ func TestRetirePassesOverDamage(t *testing.T) {
 	whole[ends[0]+headerLen+5] ^= 1
 	must(t, os.WriteFile(file, whole, 0o600))
 	j := open(t, dir, Options{})
-	keep(t, j, line("r", "e", 1, "x"))
+	mustAppend(t, j, line("r", "e", 1, "x"))
 	asked := 0
 	if n, err := j.Retire(time.Now().Add(time.Minute), func(string) bool { asked++; return true }); n != 1 || err != nil || asked != 1 {
 		t.Errorf("%d dropped, %v, asked %d times", n, err, asked)

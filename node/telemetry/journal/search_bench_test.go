@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// BenchmarkSearch looks for the last of 500,000 lines of one run: by its text, and by its level.
+// BenchmarkSearch searches for the last of 500,000 lines of one run, by text and by level.
 func BenchmarkSearch(b *testing.B) {
 	const lines = 500_000
 	j := open(b, b.TempDir(), Options{MaxBytes: 1 << 30})
@@ -19,7 +19,7 @@ func BenchmarkSearch(b *testing.B) {
 			}
 			batch[i] = e
 		}
-		keep(b, j, batch...)
+		mustAppend(b, j, batch...)
 	}
 	for name, q := range map[string]Query{
 		"text":        {RunID: "r", Grep: fmt.Sprintf("row %d ", lines-1)},

@@ -18,14 +18,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logNode is a node that takes logs, or not.
+// logNode is a fake node that accepts or refuses logs.
 type logNode struct {
-	mu      sync.Mutex // guards all
-	away    bool       // nothing arrives
-	mute    int        // answers that get lost
-	status  int        // of refusals; 0 = none
-	batches map[string]int
-	entries []journal.Entry
+	mu          sync.Mutex // guards all
+	away        bool       // unreachable
+	lostReplies int        // number of responses to drop
+	status      int        // of refusals; 0 = none
+	batches     map[string]int
+	entries     []journal.Entry
 }
 
 func (n *logNode) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -48,8 +48,8 @@ func (n *logNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	if n.batches[doc.Batch]++; n.batches[doc.Batch] == 1 {
 		n.entries = append(n.entries, doc.Messages...)
 	}
-	if n.mute > 0 {
-		n.mute--
+	if n.lostReplies > 0 {
+		n.lostReplies--
 		return nil, errors.New("connection reset")
 	}
 	return &http.Response{StatusCode: 200, Body: io.NopCloser(strings.NewReader(`{"ok":true}`)), Header: http.Header{}}, nil
@@ -61,7 +61,7 @@ func (n *logNode) set(f func()) {
 	f()
 }
 
-func (n *logNode) said() (texts []string) {
+func (n *logNode) received() (texts []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, e := range n.entries {
@@ -88,13 +88,13 @@ func textLine(text string) journal.Entry {
 	return journal.Entry{RunID: "R1", ExecutionID: "R1:1:1", WorkspaceID: "W1", Template: &text}
 }
 
-// TestRemoteLogs: lines arrive in order and once, though the node is away for a while and answers
-// get lost.
+// Lines arrive once and in order, although the node is temporarily unreachable and responses are
+// lost.
 func TestRemoteLogs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, l, stop := startLogs(t)
-		n.away, n.mute = true, 2
+		n.away, n.lostReplies = true, 2
 		var want []string
 		for i := range 1000 {
 			want = append(want, fmt.Sprint("line ", i))
@@ -106,7 +106,7 @@ func TestRemoteLogs(t *testing.T) {
 		}
 		l.Flush(t.Context())
 		stop()
-		if got := strings.Join(n.said(), "|"); got != strings.Join(want, "|") {
+		if got := strings.Join(n.received(), "|"); got != strings.Join(want, "|") {
 			t.Errorf("arrived: %.300s", got)
 		}
 		repeated := false
@@ -119,8 +119,8 @@ func TestRemoteLogs(t *testing.T) {
 	})
 }
 
-// TestRemoteLogsHoldBack: while no node takes lines, the execution is held back for ten seconds at
-// most, and the queue stays bounded. Dropped lines are counted where they are missing.
+// While no node accepts lines, backpressure blocks the execution for at most ten seconds, and the
+// queue stays bounded. Dropped lines are counted at the gap.
 func TestRemoteLogsHoldBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -128,7 +128,7 @@ func TestRemoteLogsHoldBack(t *testing.T) {
 		n.set(func() { n.away = true })
 		big := strings.Repeat("x", 100<<10)
 		began, lines := time.Now(), 0
-		for time.Since(began) < backpressureTimeout/2 { // the first one that waits ends this
+		for time.Since(began) < backpressureTimeout/2 { // the first call that blocks ends the loop
 			l.Add(textLine(big))
 			lines++
 		}
@@ -144,7 +144,7 @@ func TestRemoteLogsHoldBack(t *testing.T) {
 		l.Add(textLine("after"))
 		l.Flush(t.Context())
 		stop()
-		said := n.said()
+		said := n.received()
 		if len(said) != lines+1 || said[len(said)-1] != "after" || !strings.Contains(said[len(said)-2], "dropped") {
 			t.Fatalf("%d lines of %d arrived, the last ones %.80q %.80q", len(said), lines, said[len(said)-2], said[len(said)-1])
 		}
@@ -154,8 +154,8 @@ func TestRemoteLogsHoldBack(t *testing.T) {
 	})
 }
 
-// TestRemoteLogsGoOn: a batch that the node refuses for good holds nothing up, and a line that is
-// too large for a request is cut.
+// A batch that the node refuses permanently blocks nothing, and a line that is too large for a
+// request is truncated.
 func TestRemoteLogsGoOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestRemoteLogsGoOn(t *testing.T) {
 		l.Add(textLine(strings.Repeat("\x01", 1<<20)))
 		l.Flush(t.Context())
 		stop()
-		if said := n.said(); len(said) != 1 || len(said[0]) > 200<<10 || !strings.Contains(said[0], "[cut: ") {
+		if said := n.received(); len(said) != 1 || len(said[0]) > 200<<10 || !strings.Contains(said[0], "[cut: ") {
 			t.Errorf("arrived: %d lines", len(said))
 		}
 	})

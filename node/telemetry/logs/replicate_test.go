@@ -23,21 +23,21 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logMesh is a few nodes' logs, and what fails between them.
+// logMesh holds the logs of a few nodes and injects faults between them.
 type logMesh struct {
 	t     *testing.T
 	dir   string
 	nodes map[string]*Journals
 
-	mu     sync.Mutex // guards the rest
-	dead   map[string]bool
-	frozen map[string]bool
-	mute   map[string]int // answers of a node that get lost
-	old    string         // a node of an older version
+	mu          sync.Mutex // guards the rest
+	dead        map[string]bool
+	frozen      map[string]bool
+	lostReplies map[string]int // number of responses to drop, by node
+	old         string         // a node of an older version
 }
 
 func startLogMesh(t *testing.T, n int) *logMesh {
-	m := &logMesh{t: t, dir: t.TempDir(), nodes: map[string]*Journals{}, dead: map[string]bool{}, frozen: map[string]bool{}, mute: map[string]int{}}
+	m := &logMesh{t: t, dir: t.TempDir(), nodes: map[string]*Journals{}, dead: map[string]bool{}, frozen: map[string]bool{}, lostReplies: map[string]int{}}
 	for i := range n {
 		id := fmt.Sprint("n", i)
 		j, err := journal.Open(filepath.Join(m.dir, id), hclog.NewNullLogger(), journal.Options{})
@@ -61,7 +61,7 @@ func (m *logMesh) set(f func()) {
 
 func (m *logMesh) wake() { m.set(func() { clear(m.frozen) }) }
 
-// others are those that gossip does not know to be dead; a frozen node is not known yet.
+// others returns the other nodes that gossip has not marked dead. A frozen node is not marked yet.
 func (m *logMesh) others(self string) (ids []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -73,7 +73,7 @@ func (m *logMesh) others(self string) (ids []string) {
 	return ids
 }
 
-// post gives the answer of a node to another one.
+// post returns the response of node id to a request from another node.
 func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.ReadCloser, error) {
 	m.mu.Lock()
 	dead, frozen, old, l := m.dead[id], m.frozen[id], m.old == id, m.nodes[id]
@@ -107,15 +107,15 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 	err := l.Keep(ctx, b)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.mute[id] > 0 {
-		m.mute[id]--
+	if m.lostReplies[id] > 0 {
+		m.lostReplies[id]--
 		return nil, errors.New("connection reset")
 	}
 	return http.NoBody, err
 }
 
-// say logs lines on a node, and waits until they are handed over.
-func (m *logMesh) say(id string, from, to int) {
+// logLines logs lines on a node and waits until they are delivered.
+func (m *logMesh) logLines(id string, from, to int) {
 	m.t.Helper()
 	for i := from; i < to; i++ {
 		m.nodes[id].Add(textLine(fmt.Sprint("line ", i)))
@@ -145,7 +145,7 @@ func (m *logMesh) read(id string) (texts []string) {
 	}
 }
 
-// held is what a node's own journal holds.
+// held returns the lines in a node's own journal.
 func (m *logMesh) held(id string) (texts []string) {
 	m.t.Helper()
 	page, err := m.nodes[id].Journal.Query(m.t.Context(), journal.Query{RunID: "R1"})
@@ -170,7 +170,7 @@ func numbered(from, to int) (want []string) {
 func TestLinesOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
-	m.say("n0", 0, 100)
+	m.logLines("n0", 0, 100)
 	for id := range m.nodes {
 		if diff := cmp.Diff(numbered(0, 100), m.read(id)); diff != "" {
 			t.Errorf("%s: %s", id, diff)
@@ -188,11 +188,11 @@ func TestLinesOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestAnOlderNodeAddsNothing: it does not know what was asked for.
+// An older node adds nothing to the result, because it does not support the query.
 func TestAnOlderNodeAddsNothing(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
-	m.say("n0", 0, 20)
+	m.logLines("n0", 0, 20)
 	m.set(func() { m.old = "n1" })
 	for _, q := range []journal.Query{{Steps: journal.Steps{{7, 7}}}, {Steps: journal.Steps{{7, 7}}, Back: true}} {
 		q.RunID = "R1"
@@ -203,7 +203,7 @@ func TestAnOlderNodeAddsNothing(t *testing.T) {
 	}
 }
 
-// TestLostAnswersKeepLinesOnce: a holder that has kept a batch is asked again.
+// A holder that has already stored a batch receives it again.
 func TestLostAnswersKeepLinesOnce(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 2)
@@ -221,8 +221,8 @@ func TestLostAnswersKeepLinesOnce(t *testing.T) {
 	if got := m.held("n1"); len(got) != 1 {
 		t.Errorf("kept %q", got)
 	}
-	m.set(func() { m.mute["n1"] = 2 })
-	m.say("n0", 0, 50)
+	m.set(func() { m.lostReplies["n1"] = 2 })
+	m.logLines("n0", 0, 50)
 	if diff := cmp.Diff(append([]string{"once"}, numbered(0, 50)...), m.sorted("n0")); diff != "" {
 		t.Error(diff)
 	}
@@ -237,8 +237,8 @@ func (m *logMesh) sorted(id string) []string {
 	return append([]string{"once"}, slices.Delete(got, at, at+1)...)
 }
 
-// TestAFrozenHolderHoldsNothingUp: the next in rank takes over; queries do not wait for it again
-// and again.
+// The next node in rank takes over from a frozen holder, and queries do not wait for the frozen one
+// repeatedly.
 func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -246,12 +246,12 @@ func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
 		order := blob.Rank("R1", m.others("n0"))
 		m.set(func() { m.frozen[order[0]] = true })
 		began := time.Now()
-		m.say("n0", 0, 10)
+		m.logLines("n0", 0, 10)
 		if took := time.Since(began); took > 3*hedgeAfter {
 			t.Errorf("the first batch took %s", took)
 		}
 		began = time.Now()
-		m.say("n0", 10, 20)
+		m.logLines("n0", 10, 20)
 		if took := time.Since(began); took > hedgeAfter {
 			t.Errorf("the batch after took %s", took)
 		}
@@ -273,12 +273,12 @@ func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
 	})
 }
 
-// TestAFullDiskCostsNoLine: the others keep what the writer's own disk does not take.
+// The other nodes store the lines that do not fit on the writer's own disk.
 func TestAFullDiskCostsNoLine(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 4)
 	m.breakDisk("n0")
-	m.say("n0", 0, 30)
+	m.logLines("n0", 0, 30)
 	holders := 0
 	for _, id := range m.others("n0") {
 		if diff := cmp.Diff(numbered(0, 30), m.held(id)); diff == "" {
@@ -293,7 +293,7 @@ func TestAFullDiskCostsNoLine(t *testing.T) {
 	}
 }
 
-// breakDisk takes the directories away in which segments begin.
+// breakDisk removes the directories in which segments are created.
 func (m *logMesh) breakDisk(id string) {
 	dirs, err := filepath.Glob(filepath.Join(m.dir, id, "??"))
 	if err != nil || len(dirs) == 0 {
@@ -308,12 +308,12 @@ func (m *logMesh) breakDisk(id string) {
 	}
 }
 
-// TestBitRotIsCoveredByACopy: what one journal holds in damaged records is shown from another.
+// Lines in damaged records of one journal are served from another journal.
 func TestBitRotIsCoveredByACopy(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 2)
-	for i := range 10 { // records of their own
-		m.say("n0", i, i+1)
+	for i := range 10 { // one record each
+		m.logLines("n0", i, i+1)
 	}
 	files, err := filepath.Glob(filepath.Join(m.dir, "n1", "??", "*.log"))
 	if err != nil || len(files) != 1 {
@@ -336,8 +336,8 @@ func TestBitRotIsCoveredByACopy(t *testing.T) {
 	}
 }
 
-// TestWorkersLinesAreCopied: they are in all journals when the worker hears that they were taken,
-// and sent again by another node they are the same.
+// A worker's lines are in all journals by the time they are acknowledged, and are not duplicated
+// when resent through another node.
 func TestWorkersLinesAreCopied(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)

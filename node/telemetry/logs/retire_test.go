@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestLogsOfForgottenRunsAreDropped: a segment of a run that is in the tables or archived stays.
-// One of an unknown run goes, and one of a run that retention has removed.
+// A segment is kept if its run is in the tables or archived. It is dropped if its run is unknown or
+// was removed by retention.
 func TestLogsOfForgottenRunsAreDropped(t *testing.T) {
 	t.Parallel()
 	store := state.New()

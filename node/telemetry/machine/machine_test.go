@@ -12,7 +12,7 @@ func TestTheLastHour(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, began, later := New("/"), time.Now(), 90*sampleInterval
-		m.read = func() (sample, error) { // one of two processors is half busy, and from then on both are busy
+		m.read = func() (sample, error) { // one of two CPUs is half busy, and later both are busy
 			ran := time.Since(began)
 			return sample{at: time.Now(), busy: min(ran, later).Seconds()/2 + 2*max(ran-later, 0).Seconds(), all: 2 * ran.Seconds(), used: 30, total: 120}, nil
 		}
@@ -35,7 +35,7 @@ func TestTheLastHour(t *testing.T) {
 	})
 }
 
-// TestThisMachine: the kernel tells what New expects.
+// The kernel reports the values that New expects.
 func TestThisMachine(t *testing.T) {
 	t.Parallel()
 	now, err := readSample()

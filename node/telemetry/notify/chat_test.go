@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// hostile is an error whose text is a command in some chat.
+// hostile is an error message that chat services would interpret as markup or commands.
 const hostile = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
 
 func sent(t *testing.T, shape string, n scheduler.NotificationContent) map[string]any {
@@ -26,8 +26,7 @@ func sent(t *testing.T, shape string, n scheduler.NotificationContent) map[strin
 	return message
 }
 
-// TestTextOfUsersStaysText: the text of a run formats nothing, links nowhere and mentions no
-// person.
+// Text from a run produces no formatting, links or mentions.
 func TestTextOfUsersStaysText(t *testing.T) {
 	t.Parallel()
 	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
@@ -52,7 +51,7 @@ func TestTextOfUsersStaysText(t *testing.T) {
 	}
 }
 
-// TestLongMessages: a chat refuses what is too large, so a message lists fewer events, and says so.
+// Chat services reject oversized messages, so a message lists fewer events and notes the omission.
 func TestLongMessages(t *testing.T) {
 	t.Parallel()
 	n := scheduler.NotificationContent{Count: 30}

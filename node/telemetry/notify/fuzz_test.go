@@ -11,12 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// headers are all that a mail has.
+// headers lists all headers of a mail.
 var headers = []string{"Auto-Submitted", "Content-Transfer-Encoding", "Content-Type", "Date", "From", "Message-Id", "Mime-Version", "Subject", "To",
 	"User-Agent", "X-Auto-Response-Suppress", "X-Mailer"}
 
-// FuzzParse: an address that is accepted can be shown, and a mail to it reaches the receivers that
-// it names, and no others.
+// FuzzParse checks that an accepted URL can be displayed, and that a mail to it reaches exactly the
+// recipients that it names.
 func FuzzParse(f *testing.F) {
 	f.Add("smtp://joe:secret@mail.example.com:587/?from=a@example.com&to=ops+alerts@example.com,Joe+Smith+%3Cb@example.com%3E")
 	f.Add("smtps://[::1]/?from=%22x%0d%0aBcc:+y%22+<a@example.com>&to=b@example.com")
@@ -65,15 +65,15 @@ func checkMail(t *testing.T, e envelope) {
 	}
 }
 
-// FuzzMessages: whatever users write, each chat gets a message that it takes, without a command of
-// theirs.
+// FuzzMessages checks that for any user text, each chat service gets a valid message without
+// injected commands.
 func FuzzMessages(f *testing.F) {
 	f.Add(hostile, "shop/ship")
 	f.Add("@@all @", "a```b/@here")
 	f.Add("&lt;!channel&gt; \xff ````` `", "x/y")
 	f.Fuzz(func(t *testing.T, text, workflow string) {
 		if runes := []rune(text); len(runes) > 300 {
-			text = string(runes[:300]) // as the scheduler makes them
+			text = string(runes[:300]) // as the scheduler truncates them
 		}
 		if runes := []rune(workflow); len(runes) > 200 {
 			workflow = string(runes[:200])

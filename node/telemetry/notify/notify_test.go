@@ -79,7 +79,7 @@ func TestARefusedNoticeSaysWhyAndNotWhere(t *testing.T) {
 	}
 }
 
-// mailbox is a mail server that keeps what it is sent.
+// mailbox is a mail server that records what it receives.
 type mailbox struct {
 	mu   sync.Mutex
 	to   []string
@@ -162,11 +162,11 @@ func TestDeskMailSubject(t *testing.T) {
 	}
 }
 
-// TestCertificates: Debian's Postfix offers TLS with a certificate that it has made itself. That is
-// good enough for a relay without a password, and on this machine.
+// Debian's Postfix offers TLS with a self-signed certificate. That is accepted for a relay without
+// a password, and on the local machine.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
-	web := httptest.NewTLSServer(nil) // has such a certificate
+	web := httptest.NewTLSServer(nil) // has a self-signed certificate
 	defer web.Close()
 	box := &mailbox{}
 	address := serve(t, box, &tls.Config{Certificates: web.TLS.Certificates})
@@ -197,7 +197,7 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// TestPorts: a server without a port in its address may listen on either of two.
+// A server whose URL has no port may listen on either of two ports.
 func TestPorts(t *testing.T) {
 	t.Parallel()
 	_, open, err := net.SplitHostPort(serve(t, &mailbox{}, nil))
@@ -246,7 +246,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestReceivers: a + in an address is part of it, and elsewhere a space, as forms write it.
+// A + is literal inside a mail address. Elsewhere it is a space, as in form encoding.
 func TestReceivers(t *testing.T) {
 	t.Parallel()
 	for to, want := range map[string]string{
@@ -272,8 +272,8 @@ func TestReceivers(t *testing.T) {
 	}
 }
 
-// All jobs of a crontab are schedules of one workflow, so a notice names the schedule. One in the
-// code has the name of its workflow.
+// All jobs of a crontab are schedules of one workflow, so a notification names the schedule. A
+// schedule declared in code has the name of its workflow.
 func TestNoticesNameTheSchedule(t *testing.T) {
 	t.Parallel()
 	job := scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Run: "R1", Text: "exit status 1"}

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// mesh is a store with one workspace whose executions a test puts directly.
+// mesh is a store with one workspace, whose executions a test writes directly.
 type mesh struct {
 	*testing.T
 	store *state.Store
@@ -51,14 +51,14 @@ func (m *mesh) put(rows ...state.Row) {
 	}
 }
 
-// root is the root of a run, created in the next entry.
+// root returns the root execution of a run, created in the next entry.
 func (m *mesh) root(run string) state.Execution {
 	return state.Execution{Run: run, Step: 1, Attempt: 1, Workspace: "W1", Module: "m", Target: "t", Type: state.TypeWorkflow, Tier: state.TierRoot,
 		CreatedAt: m.now + 1000, Due: true}
 }
 
-// check compares the named figures, as Prometheus reads them, without those that are 0. Of a
-// histogram it looks at the sum.
+// check compares the named metrics, as Prometheus scrapes them, ignoring those that are 0. For a
+// histogram it compares the sum.
 func (m *mesh) check(want map[string]float64, names ...string) {
 	m.Helper()
 	reply := httptest.NewRecorder()
@@ -115,15 +115,15 @@ func TestFiguresFollowARun(t *testing.T) {
 	m.put(&done)
 	m.check(map[string]float64{"coflux_runs_ended_total completed": 1}, "coflux_runs", "coflux_runs_ended_total")
 
-	// A row that only comes back from the archive is neither new nor has it ended again.
+	// A row restored from the archive counts neither as created nor as ended.
 	old := done
 	old.Run = "R2"
 	m.put(&old)
 	m.check(map[string]float64{"coflux_runs_ended_total completed": 1, "coflux_runs_created_total": 1}, "coflux_runs", "coflux_runs_ended_total", "coflux_runs_created_total")
 }
 
-// TestQueueAge: an execution that waited for something else is ready only since then, and a paused
-// workspace is no problem.
+// An execution that waited for something else counts as ready only from the end of that wait, and a
+// paused workspace does not count.
 func TestQueueAge(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -146,7 +146,7 @@ func TestQueueAge(t *testing.T) {
 	}
 }
 
-// TestRestoredStateIsCounted: a snapshot takes the place of all entries before it.
+// A snapshot replaces all entries before it.
 func TestRestoredStateIsCounted(t *testing.T) {
 	t.Parallel()
 	from, to := newMesh(t), newMesh(t)

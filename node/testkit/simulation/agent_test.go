@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// agentAlone runs an agent against leaders that the test plays: each stream that the agent opens
-// comes out of the channel.
+// agentAlone runs an agent against fake leaders. Each stream that the agent opens is sent on the
+// channel.
 func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn)) {
 	t.Helper()
 	t.Parallel()
@@ -44,7 +44,7 @@ func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-
 	})
 }
 
-// Targets that are declared while the first hello is on its way reach the leader.
+// Targets that are declared while the first hello is in flight reach the leader.
 func TestAgentDeclaresWhatChangedDuringHello(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams

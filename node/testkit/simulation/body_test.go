@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// simBody is one body with the pipe on which it speaks to its node.
+// simBody is a simulated execution process, with the pipe to its node.
 type simBody struct {
 	runner *simRunner
 	job    pyexec.Job
@@ -24,14 +24,14 @@ type simBody struct {
 	number int64 // of its requests
 
 	mu     sync.Mutex // guards the rest
-	said   []func()
+	outbox []func()
 	ended  bool
 	killed bool
 	fenced bool
 	final  bool // a result was delivered
 }
 
-// end takes the process away; the node learns of it through the pipe.
+// end terminates the process. The node detects that through the pipe.
 func (b *simBody) end(killed, fenced bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -51,34 +51,34 @@ func (b *simBody) isDead() bool {
 
 func (b *simBody) kill(fenced bool) { b.end(true, fenced) }
 
-// say writes a line to the node.
-func (b *simBody) say(f func()) {
+// send writes a line to the node.
+func (b *simBody) send(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.said = append(b.said, f)
+	b.outbox = append(b.outbox, f)
 	select {
 	case b.ready <- struct{}{}:
 	default:
 	}
 }
 
-// next returns the next line; over when the process is gone and all it said was heard, or it was
-// killed.
+// next returns the next line. over is true if the process was killed, or has exited and all its
+// lines were read.
 func (b *simBody) next() (line func(), over bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.killed || (b.ended && len(b.said) == 0) {
+	if b.killed || (b.ended && len(b.outbox) == 0) {
 		return nil, true
 	}
-	if len(b.said) > 0 {
-		line = b.said[0]
-		b.said = b.said[1:]
+	if len(b.outbox) > 0 {
+		line = b.outbox[0]
+		b.outbox = b.outbox[1:]
 	}
 	return line, false
 }
 
-// speak is the node's reader of the body's pipe: it stands still while the node is frozen.
-func (b *simBody) speak() {
+// readLoop is the node's reader of the body's pipe. It blocks while the node is frozen.
+func (b *simBody) readLoop() {
 	n := b.runner.node
 	for {
 		if !n.c.simNet.thawed(n.gone, n.name) {
@@ -87,7 +87,7 @@ func (b *simBody) speak() {
 		line, over := b.next()
 		switch {
 		case over:
-			b.buried()
+			b.reportExit()
 			return
 		case line != nil:
 			line()
@@ -102,14 +102,14 @@ func (b *simBody) speak() {
 	}
 }
 
-// buried tells the node that nothing of the process is left.
-func (b *simBody) buried() {
+// reportExit notifies the node that the process is completely gone.
+func (b *simBody) reportExit() {
 	r := b.runner
 	r.mu.Lock()
 	if r.bodies[b.job.ExecutionID] == b {
 		delete(r.bodies, b.job.ExecutionID)
 	}
-	over := r.over
+	over := r.exited
 	r.mu.Unlock()
 	b.mu.Lock()
 	lost := b.fenced && !b.final
@@ -133,8 +133,8 @@ func (b *simBody) main() {
 	if err != nil {
 		word = "!" + err.Error()
 	}
-	b.runner.node.c.effects.last(b.effect, word)
-	b.say(func() {
+	b.runner.node.c.effects.setOutcome(b.effect, word)
+	b.send(func() {
 		b.mu.Lock()
 		b.final = true
 		b.mu.Unlock()
@@ -146,11 +146,11 @@ func (b *simBody) main() {
 		v := pyexec.Inline(text)
 		b.host.Result(pyexec.Result{Value: &v})
 	})
-	b.sleep(5 * time.Millisecond) // it takes a moment from the last word to the end of the process
+	b.sleep(5 * time.Millisecond) // the process exits shortly after its last message
 	b.end(false, false)
 }
 
-// sleep is work. A body whose process is gone does nothing any more.
+// sleep simulates work. A body whose process is gone does not continue.
 func (b *simBody) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -159,7 +159,7 @@ func (b *simBody) sleep(d time.Duration) {
 	}
 }
 
-// take waits for an answer of the node.
+// take waits for a reply from the node.
 func take[T any](b *simBody, ch <-chan T) T {
 	select {
 	case v := <-ch:
@@ -170,19 +170,19 @@ func take[T any](b *simBody, ch <-chan T) T {
 	panic("unreachable")
 }
 
-// submit calls a target and gives the handle.
+// submit calls a target and returns the handle.
 func (b *simBody) submit(target, arg string) (string, error) { return b.submitLater(0, target, arg) }
 
 func (b *simBody) submitLater(delay time.Duration, target, arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"delay": delay.Milliseconds()}), target, arg)
 }
 
-// submitRetried calls a target that is tried so many times more when it fails.
+// submitRetried calls a target that is retried up to the given number of times if it fails.
 func (b *simBody) submitRetried(times int, target, arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"retries": pyexec.Retries{Limit: &times, BackoffMaxMS: 50}}), target, arg)
 }
 
-// withOptions is a call with options, as Python writes them.
+// withOptions returns a request with options, encoded as Python encodes them.
 func withOptions(options map[string]any) pyexec.SubmitRequest {
 	text, _ := json.Marshal(options)
 	return pyexec.SubmitRequest{Options: text}
@@ -199,25 +199,25 @@ func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (stri
 		err error
 	}
 	ch := make(chan answer, 1)
-	b.say(func() {
+	b.send(func() {
 		b.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- answer{r.ExecutionID, err} })
 	})
 	a := take(b, ch)
 	return a.id, a.err
 }
 
-// selects waits for the first of some executions; timeout < 0 waits forever, 0 polls.
-func (b *simBody) selects(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	return b.selectsWith(pyexec.SelectRequest{}, timeout, handles...)
+// waitAny waits for the first of several executions. A negative timeout waits forever, and 0 polls.
+func (b *simBody) waitAny(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+	return b.waitAnyWith(pyexec.SelectRequest{}, timeout, handles...)
 }
 
-// suspends is a wait that suspends the execution when its time is over: then it does not return.
-func (b *simBody) suspends(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	return b.selectsWith(pyexec.SelectRequest{Suspend: true}, timeout, handles...)
+// waitOrSuspend is like waitAny, but on timeout it suspends the execution and does not return.
+func (b *simBody) waitOrSuspend(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+	return b.waitAnyWith(pyexec.SelectRequest{Suspend: true}, timeout, handles...)
 }
 
-// selectsWith waits with options.
-func (b *simBody) selectsWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+// waitAnyWith is like waitAny, with options.
+func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
 	b.number++
 	req.Number = b.number
 	for _, h := range handles {
@@ -232,7 +232,7 @@ func (b *simBody) selectsWith(req pyexec.SelectRequest, timeout time.Duration, h
 		err error
 	}
 	ch := make(chan answer, 1)
-	b.say(func() {
+	b.send(func() {
 		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- answer{o, err} })
 	})
 	a := take(b, ch)
@@ -249,7 +249,7 @@ func (b *simBody) selectsWith(req pyexec.SelectRequest, timeout time.Duration, h
 	return a.out, a.err
 }
 
-// call submits and waits; what is not a value is an error.
+// call submits and waits. Any outcome other than a value is returned as an error.
 func (b *simBody) call(target, arg string) (string, error) {
 	id, err := b.submit(target, arg)
 	if err != nil {
@@ -260,7 +260,7 @@ func (b *simBody) call(target, arg string) (string, error) {
 
 // result waits for one execution.
 func (b *simBody) result(id string) (string, error) {
-	out, err := b.selects(-1, id)
+	out, err := b.waitAny(-1, id)
 	if err != nil {
 		return "", err
 	}
@@ -277,7 +277,7 @@ func outcomeText(out *pyexec.Outcome) (value string, err error) {
 	return value, json.Unmarshal(out.Value.Value, &value)
 }
 
-// newProgramRand returns a body that is told a seed its own luck.
+// newProgramRand returns a random number generator for a body, derived from seed.
 func newProgramRand(seed string) *rand.Rand {
 	h := xxhash.Sum64String(seed)
 	return rand.New(rand.NewPCG(h, h))

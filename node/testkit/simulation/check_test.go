@@ -7,9 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// check decides from the bodies' own books and the final state whether the invariants held.
+// check verifies the invariants against the bodies' own records and the final state.
 func (n *nemesis) check() {
-	l := n.led()
+	l := n.waitLeader()
 	view := l.store.View()
 	n.replicasAgree(l)
 	n.acknowledged(view)
@@ -23,7 +23,7 @@ func (n *nemesis) check() {
 	n.readings(view)
 }
 
-// replicasAgree: the same index, the same digest.
+// replicasAgree checks that all replicas reach the same index and digest.
 func (n *nemesis) replicasAgree(l *simNode) {
 	n.t.Helper()
 	n.eventually("all replicas reach one index", 10*time.Second, func() bool {
@@ -41,7 +41,7 @@ func (n *nemesis) replicasAgree(l *simNode) {
 	})
 }
 
-// acknowledged: what a client was told exists.
+// acknowledged checks that every run acknowledged to a client exists.
 func (n *nemesis) acknowledged(view *state.View) {
 	for _, id := range n.acked {
 		if view.Execution(id) == nil {
@@ -50,7 +50,8 @@ func (n *nemesis) acknowledged(view *state.View) {
 	}
 }
 
-// bodies by execution: at most one each, of executions that exist and were given to that node.
+// bodies returns the bodies by execution. It checks that each execution has at most one, exists,
+// and was assigned to the body's node.
 func (n *nemesis) bodies(view *state.View) map[string]effect {
 	out := map[string]effect{}
 	for _, b := range n.effects.list() {
@@ -76,7 +77,8 @@ func (n *nemesis) bodies(view *state.View) map[string]effect {
 	return out
 }
 
-// execution: its result is what its body said, or its body was dead before the result was recorded.
+// execution checks that the result of e is what its body reported, or that the body was dead before
+// the result was recorded.
 func (n *nemesis) execution(e *state.Execution, b effect) {
 	if e.Result == nil {
 		n.t.Errorf("execution %s has no result", e.ID())
@@ -85,11 +87,11 @@ func (n *nemesis) execution(e *state.Execution, b effect) {
 	ran, id := b.execution != "", e.ID().String()
 	switch e.Result.Type {
 	case state.ResultValue:
-		if !ran || b.killed && b.said == "" || string(e.Result.Value.Data) != `"`+id+`"` || b.said != id {
+		if !ran || b.killed && b.outcome == "" || string(e.Result.Value.Data) != `"`+id+`"` || b.outcome != id {
 			n.t.Errorf("execution %s has the value %s; its body: %+v", id, e.Result.Value.Data, b)
 		}
 	case state.ResultError:
-		if !ran || b.said != "!"+e.Result.Error.Message || e.Result.Error.Type == "internal" {
+		if !ran || b.outcome != "!"+e.Result.Error.Message || e.Result.Error.Type == "internal" {
 			n.t.Errorf("execution %s has the error %+v; its body: %+v", id, e.Result.Error, b)
 		}
 		if !strings.Contains(e.Result.Error.Message, "raised by "+id) {
@@ -106,7 +108,7 @@ func (n *nemesis) execution(e *state.Execution, b effect) {
 	}
 }
 
-// attempts of a step never overlap.
+// attempts checks that the attempts of a step never overlap.
 func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effect) {
 	for s := range view.Steps(run) {
 		var last effect
@@ -124,8 +126,7 @@ func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effec
 	}
 }
 
-// retried: a failure is followed by another attempt while there are retries left, and by none after
-// that.
+// retried checks that a failure is followed by another attempt if and only if retries are left.
 func (n *nemesis) retried(view *state.View, s *state.Step) {
 	row := 0
 	for e := range view.Attempts(s.ID()) {
@@ -140,7 +141,7 @@ func (n *nemesis) retried(view *state.View, s *state.Step) {
 	}
 }
 
-// readings: whatever a body was told of another execution is what is recorded of it.
+// readings checks that every outcome that a body received matches the recorded one.
 func (n *nemesis) readings(view *state.View) {
 	status := map[state.ResultType]string{state.ResultValue: "ok", state.ResultError: "error", state.ResultAbandoned: "abandoned",
 		state.ResultCancelled: "cancelled", state.ResultTimeout: "timeout"}

@@ -11,23 +11,23 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// saves sets a checkpoint.
-func (b *simBody) saves(name string, n int) {
+// saveCheckpoint sets a checkpoint.
+func (b *simBody) saveCheckpoint(name string, n int) {
 	value := pyexec.Inline([]byte(strconv.Itoa(n)))
-	b.say(func() {
+	b.send(func() {
 		b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{name: value}}, func() {})
 	})
 }
 
-// found is a checkpoint that an earlier attempt has set, 0 for none.
-func (b *simBody) found(name string) (n int) {
+// loadCheckpoint returns a checkpoint that an earlier attempt set, or 0 if there is none.
+func (b *simBody) loadCheckpoint(name string) (n int) {
 	if v, ok := b.job.Checkpoints[name]; ok {
 		_ = json.Unmarshal(v.Value, &n)
 	}
 	return n
 }
 
-// checkpointed are the programs that go on where the attempt before was.
+// checkpointed holds the programs that resume where the previous attempt stopped.
 var checkpointed = map[string]program{
 	// tries calls a target that may fail twice.
 	"tries": func(b *simBody, target string) (string, error) {
@@ -39,14 +39,14 @@ var checkpointed = map[string]program{
 	},
 	// counts does a third of its work in each attempt, and fails at once after the last write.
 	"counts": func(b *simBody, _ string) (string, error) {
-		n := b.found("n")
-		if n != b.found("copy") {
-			return "", fmt.Errorf("the checkpoints are of different moments: %d and %d", n, b.found("copy"))
+		n := b.loadCheckpoint("n")
+		if n != b.loadCheckpoint("copy") {
+			return "", fmt.Errorf("the checkpoints are of different moments: %d and %d", n, b.loadCheckpoint("copy"))
 		}
 		for range 200 {
 			n++
-			b.saves("n", n)
-			b.saves("copy", n)
+			b.saveCheckpoint("n", n)
+			b.saveCheckpoint("copy", n)
 			if n%40 == 0 {
 				b.sleep(300 * time.Millisecond)
 			}
@@ -56,14 +56,14 @@ var checkpointed = map[string]program{
 		}
 		return strconv.Itoa(n), nil
 	},
-	// flushes says when its checkpoint is stored, then works for long.
+	// flushes reports when its checkpoint is stored, then works for a long time.
 	"flushes": func(b *simBody, _ string) (string, error) {
-		if n := b.found("n"); n > 0 {
+		if n := b.loadCheckpoint("n"); n > 0 {
 			return strconv.Itoa(n), nil
 		}
-		b.saves("n", 7)
+		b.saveCheckpoint("n", 7)
 		ch := make(chan error, 1)
-		b.say(func() { b.host.Flush(func(err error) { ch <- err }) })
+		b.send(func() { b.host.Flush(func(err error) { ch <- err }) })
 		if err := take(b, ch); err != nil {
 			return "", err
 		}
@@ -73,13 +73,13 @@ var checkpointed = map[string]program{
 	},
 }
 
-// The next attempt finds what an attempt has written, to the last write, whichever node leads.
+// The next attempt sees all writes of the previous one, including the last, whichever node leads.
 func TestSimCheckpointsReachTheNextAttempt(t *testing.T) {
 	inCluster(t, 3, 2, checkpointed, func(t *testing.T, c *simCluster) {
 		id := c.trigger("tries", "counts")
 		for range 4 {
 			time.Sleep(900 * time.Millisecond)
-			_ = c.led().host.TransferLeadership(t.Context())
+			_ = c.waitLeader().host.TransferLeadership(t.Context())
 		}
 		c.value(id, time.Minute, `"600"`)
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// leader is a live node that a majority confirms and whose leader runs; nil when there is none just
-// now.
+// leader returns a live node that a majority confirms and whose leader is running, or nil if there
+// is currently none.
 func (c *simCluster) leader() *simNode {
 	for _, n := range c.live() {
 		if n.coord.Leader() == nil || c.isFrozen(n) {
@@ -34,8 +34,8 @@ func (c *simCluster) isFrozen(n *simNode) bool {
 	return c.simNet.frozen[n.name]
 }
 
-// led waits for a leader.
-func (c *simCluster) led() *simNode {
+// waitLeader waits for a leader and returns it.
+func (c *simCluster) waitLeader() *simNode {
 	c.t.Helper()
 	var l *simNode
 	c.eventually("a leader", 30*time.Second, func() bool { l = c.leader(); return l != nil })
@@ -53,8 +53,8 @@ func (c *simCluster) eventually(what string, within time.Duration, ok func() boo
 	}
 }
 
-// trigger starts a run as a client does: it sends the same request to the leader until it is
-// answered.
+// trigger starts a run as a client does: it resends the same request to the leader until it gets a
+// reply.
 func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 	c.t.Helper()
 	text, _ := json.Marshal(arg)
@@ -110,7 +110,7 @@ func (c *simCluster) value(id state.ExecutionID, within time.Duration, want stri
 	}
 }
 
-// dump logs what is left to do.
+// dump logs the outstanding work.
 func (c *simCluster) dump() {
 	for _, n := range c.live() {
 		_, term, self := n.host.Leader()

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// The leader's wall clock is an hour off for some seconds, on one node and on three: timers that
-// run and later ones take as long as they should.
+// The leader's wall clock is an hour off for a few seconds, with one node and with three. Running
+// and later timers keep their correct durations.
 func TestSimWrongClockLeavesTimersAlone(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
@@ -20,14 +20,14 @@ func TestSimWrongClockLeavesTimersAlone(t *testing.T) {
 					}
 				}
 				for _, skew := range []time.Duration{time.Hour, -time.Hour} {
-					l := c.led()
+					l := c.waitLeader()
 					l.skew.Store(int64(skew))
 					patient()
 					patient()
 					l.skew.Store(0)
 					patient()
 				}
-				l := c.led()
+				l := c.waitLeader()
 				l.skew.Store(int64(time.Hour))
 				time.Sleep(7 * time.Second)
 				_ = l.host.TransferLeadership(t.Context())
@@ -39,7 +39,7 @@ func TestSimWrongClockLeavesTimersAlone(t *testing.T) {
 	}
 }
 
-// All clocks go on by an hour, as when a machine that was paused is resumed: log time follows
+// All clocks jump forward by an hour, as when a paused machine is resumed. Log time catches up
 // within two minutes.
 func TestSimLogTimeFollowsAResumedMachine(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
@@ -47,15 +47,15 @@ func TestSimLogTimeFollowsAResumedMachine(t *testing.T) {
 			n.skew.Store(int64(time.Hour))
 		}
 		time.Sleep(2 * time.Minute)
-		lag := time.Now().Add(time.Hour).Sub(time.UnixMilli(c.led().coord.Leader().LogTime()))
+		lag := time.Now().Add(time.Hour).Sub(time.UnixMilli(c.waitLeader().coord.Leader().LogTime()))
 		if lag < -time.Second || lag > time.Second {
 			t.Errorf("log time is %v behind", lag)
 		}
 	})
 }
 
-// All clocks are two hours ahead for three minutes, and right again: log time comes back within
-// minutes, and timers take as long as they should.
+// All clocks are two hours ahead for three minutes and are then corrected. Log time recovers within
+// minutes, and timers keep their correct durations.
 func TestSimLogTimeComesBack(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestSimLogTimeComesBack(t *testing.T) {
 						n.skew.Store(int64(skew))
 					}
 					time.Sleep(3 * time.Minute)
-					if off := time.UnixMilli(c.led().coord.Leader().LogTime()).Sub(time.Now().Add(skew)); off.Abs() > 20*time.Second {
+					if off := time.UnixMilli(c.waitLeader().coord.Leader().LogTime()).Sub(time.Now().Add(skew)); off.Abs() > 20*time.Second {
 						t.Errorf("log time is off by %v", off)
 					}
 				}

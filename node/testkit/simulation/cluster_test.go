@@ -27,36 +27,37 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// program is what a target does.
+// program is the implementation of a target.
 type program func(b *simBody, arg string) (string, error)
 
-// simCluster is a mesh in virtual time: real Raft over a net in memory, real leaders and agents,
-// bodies as Go functions. There is no gossip, HTTP or Python. It lives in a synctest bubble.
+// simCluster is a mesh in virtual time: real Raft over an in-memory network, real leaders and
+// agents, and Go functions as bodies. There is no gossip, HTTP or Python. It runs in a synctest
+// bubble.
 type simCluster struct {
-	t        testing.TB
-	began    time.Time
-	raftNet  *memnet.Net
-	simNet   *simNet
-	effects  *effects
-	answers  chan string // what bodies were told, for a test that asks
-	programs map[string]program
-	sources  map[string]*state.Source // of the triggers, by program
-	slots    int
-	size     int   // nodes
-	short    int64 // the short lease in milliseconds, 0 = the default
-	slept    atomic.Int64
-	loyal    atomic.Bool // agents leave no leader because another one is known
-	encoded  bool        // streams go through the encoding of frames
-	wg       sync.WaitGroup
+	t            testing.TB
+	began        time.Time
+	raftNet      *memnet.Net
+	simNet       *simNet
+	effects      *effects
+	answers      chan string // replies that bodies received, for tests that need them
+	programs     map[string]program
+	sources      map[string]*state.Source // of the triggers, by program
+	slots        int
+	size         int   // nodes
+	short        int64 // the short lease in milliseconds, 0 = the default
+	slept        atomic.Int64
+	stickyLeader atomic.Bool // agents stay with their leader even if another one is known
+	encoded      bool        // streams encode and decode their frames
+	wg           sync.WaitGroup
 
-	mu    sync.Mutex // guards the rest
-	nodes []*simNode // the latest process of each node
-	pipes map[*simPipe]bool
-	boots int
-	heard sync.Map // answers to inputs, by execution and input
+	mu           sync.Mutex // guards the rest
+	nodes        []*simNode // the latest process of each node
+	pipes        map[*simPipe]bool
+	boots        int
+	inputAnswers sync.Map // answers to inputs, by execution and input
 }
 
-// simDisk is what of a node outlives its process.
+// simDisk is the part of a node that outlives its process.
 type simDisk struct {
 	name  string
 	id    string
@@ -87,30 +88,30 @@ func newSimCluster(t testing.TB, slots int) *simCluster {
 		programs: map[string]program{}, slots: slots, pipes: map[*simPipe]bool{}}
 }
 
-// clock is time since boot. Clocks that stand still while a machine sleeps leave out the time that
-// it slept.
+// clock returns the time since boot, including time spent suspended, which clocks that stop during
+// suspend omit.
 func (c *simCluster) clock() time.Duration {
 	return time.Since(c.began) + time.Duration(c.slept.Load())
 }
 
-// grow makes a mesh of n voters named n0, n1, ...; all of them execute.
+// grow creates a mesh of n voters named n0, n1, and so on, all of which execute.
 func (c *simCluster) grow(n int) {
 	c.t.Helper()
 	c.add(n)
 	if err := c.nodes[0].host.Bootstrap(); err != nil {
 		c.t.Fatal(err)
 	}
-	c.complete()
+	c.waitAllReady()
 }
 
-// all are the latest processes of all nodes.
+// all returns the latest process of each node.
 func (c *simCluster) all() []*simNode {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.nodes)
 }
 
-// live are the nodes that run.
+// live returns the running nodes.
 func (c *simCluster) live() (out []*simNode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,7 +139,7 @@ func (c *simCluster) members() (out []consensus.MemberInfo) {
 	return out
 }
 
-// restart begins the next process of a node that was killed.
+// restart starts a new process for a node that was killed.
 func (c *simCluster) restart(n *simNode) *simNode {
 	for i, o := range c.all() {
 		if o.simDisk == n.simDisk {
@@ -148,7 +149,7 @@ func (c *simCluster) restart(n *simNode) *simNode {
 	return nil
 }
 
-// start begins a process on a disk, as the i-th node.
+// start starts a process on a disk, as the i-th node.
 func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	c.t.Helper()
 	n := &simNode{simDisk: disk, c: c}
@@ -201,7 +202,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	return n
 }
 
-// fresh is a view of the node with all that is committed by now.
+// fresh returns a view of the node's state that includes everything committed so far.
 func (n *simNode) fresh(ctx context.Context) (*state.View, error) {
 	led := n.c.leader()
 	if led == nil {
@@ -229,8 +230,8 @@ func (c *simCluster) settle() []scheduler.Request {
 	return out
 }
 
-// targets that a node offers: a program whose name ends with the name of a node is that node's
-// alone.
+// targets returns the targets that a node offers. A program whose name ends with a node name is
+// offered only by that node.
 func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 	for name := range c.programs {
 		if _, at, pinned := strings.Cut(name, "@"); pinned && at != node {
@@ -245,7 +246,7 @@ func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 	return out
 }
 
-// dial opens the connection of the node's agent to the leader that the node knows.
+// dial connects the node's agent to the leader known to the node.
 func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	c := n.c
 	if !c.simNet.thawed(n.gone, n.name) {
@@ -289,7 +290,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	})
 	if to != n {
 		stop := context.AfterFunc(n.sim.LedBy(id), func() { // as peers.Router.Open does
-			if !c.loyal.Load() {
+			if !c.stickyLeader.Load() {
 				p.ends[0].Cut()
 			}
 		})
@@ -334,19 +335,20 @@ func (c *simCluster) cutStreams(n *simNode) {
 	}
 }
 
-// freeze stops everything of the node's process but its bodies and its supervisor, as SIGSTOP does.
+// freeze stops the node's process, as SIGSTOP does. Its bodies and its supervisor keep running.
 func (n *simNode) freeze() {
 	n.c.simNet.change(func() { n.c.simNet.frozen[n.name] = true })
 	n.c.isolateRaft(n, true)
 }
 
-// thaw lets it go on. It reads what lies in its sockets before it learns of anything else.
+// thaw resumes a frozen node. The node reads the data buffered in its sockets before any other
+// event.
 func (n *simNode) thaw() {
 	n.c.simNet.change(func() { delete(n.c.simNet.frozen, n.name) })
 	n.c.isolateRaft(n, false)
 }
 
-// isolate cuts a node off from all others, or heals that.
+// isolate partitions a node from all others, or heals the partition.
 func (c *simCluster) isolate(n *simNode, cut bool) {
 	c.simNet.change(func() {
 		for _, o := range c.all() {
@@ -365,7 +367,7 @@ func (c *simCluster) isolateRaft(n *simNode, cut bool) {
 	}
 }
 
-// stop ends all nodes.
+// stop kills all nodes.
 func (c *simCluster) stop() {
 	for _, n := range c.all() {
 		n.kill()

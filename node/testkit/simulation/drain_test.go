@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A node that has lost its majority stops soon. It keeps results on disk that no leader takes, and
-// only waits for executions that still compute.
+// A node that has lost its majority stops promptly. It keeps results that no leader accepts on
+// disk, and waits only for executions that are still computing.
 func TestDrainWithoutLeader(t *testing.T) {
 	for name, c := range map[string]struct{ works, from, to time.Duration }{
 		"a result that nobody takes": {0, 0, 10 * time.Second},
@@ -46,7 +46,8 @@ func TestDrainWithoutLeader(t *testing.T) {
 	}
 }
 
-// The last of some nodes that stop at once does not wait for answers, because the others are gone.
+// When several nodes stop together, the last one does not wait for replies, because the others are
+// gone.
 func TestTheLastNodeStopsAtOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		others   bool
@@ -62,7 +63,7 @@ func TestTheLastNodeStopsAtOnce(t *testing.T) {
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
 				synctest.Wait()
-				time.AfterFunc(500*time.Millisecond, s.Cut) // it led, and has no majority any more
+				time.AfterFunc(500*time.Millisecond, s.Cut) // it was the leader and has lost its majority
 				began := time.Now()
 				a.Drain(t.Context(), true)
 				if took := time.Since(began); took < c.from || took > c.to {
@@ -73,7 +74,7 @@ func TestTheLastNodeStopsAtOnce(t *testing.T) {
 	}
 }
 
-// agree plays a leader that agrees to everything, and gives what it is asked.
+// agree acts as a leader that accepts every request, and returns the requests on a channel.
 func agree(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 	requests := make(chan scheduler.Request, 10)
 	go func() {
@@ -100,7 +101,7 @@ func agree(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 	return requests
 }
 
-// A second signal ends what a stopping node still runs, and the run says so.
+// A second signal ends the executions still running on a stopping node, and the run records that.
 func TestDrainIsCutShort(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
@@ -130,7 +131,8 @@ func TestDrainIsCutShort(t *testing.T) {
 	})
 }
 
-// A node whose removal is cancelled while something runs there ends nothing, and takes work again.
+// A node whose removal is cancelled while an execution runs on it kills nothing, and accepts work
+// again.
 func TestDrainIsTakenBack(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
@@ -168,7 +170,7 @@ func TestDrainIsTakenBack(t *testing.T) {
 	})
 }
 
-// A node that has given its session back opens another one when its removal is cancelled.
+// A node that has closed its session opens a new one when its removal is cancelled.
 func TestAgentComesBackAfterDrain(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
@@ -193,8 +195,8 @@ func TestAgentComesBackAfterDrain(t *testing.T) {
 	})
 }
 
-// What the leader assigns after the node has killed everything does not start, because it could not
-// end.
+// An assignment that arrives after the node has killed everything does not start, because it could
+// not finish.
 func TestNothingStartsAfterADrain(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
@@ -214,7 +216,7 @@ func TestNothingStartsAfterADrain(t *testing.T) {
 		var drain sync.WaitGroup
 		defer drain.Wait()
 		drain.Go(func() { a.Drain(ctx, true) })
-		for _, after := range []time.Duration{time.Second, 2 * time.Second} { // before and after the end of ctx
+		for _, after := range []time.Duration{time.Second, 2 * time.Second} { // before and after ctx is done
 			time.Sleep(after)
 			s.Send(&wire.Frame{Assign: &wire.Assign{Execution: fmt.Sprintf("R:%d:1", 2+started), Target: "work"}})
 			synctest.Wait()

@@ -12,11 +12,11 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// The leader freezes with assignments on their way, and what it says after the next one leads
+// The leader freezes with assignments in flight. What it sends after the next leader has taken over
 // starts nothing.
 func TestSimFrozenLeaderHoldsAssignments(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		for _, o := range c.all() {
 			if o != l {
 				c.simNet.change(func() { c.simNet.cuts[[2]string{l.name, o.name}] = true })
@@ -36,11 +36,11 @@ func TestSimFrozenLeaderHoldsAssignments(t *testing.T) {
 	})
 }
 
-// The node of the leader dies under load: the next one places nothing on it, so no run fails that
-// had nothing there.
+// The leader's node dies under load. The next leader places nothing on it, so runs that had no
+// execution there do not fail.
 func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 	inCluster(t, 3, 8, simPrograms, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		l.kill()
 		began := c.clock()
 		for range 20 {
@@ -52,19 +52,19 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 	})
 }
 
-// An agent that does not read: its stream is cut when its queue is full, the leader goes on, the
-// agent reconciles.
+// An agent stops reading. Its stream is closed when its queue is full, the leader continues, and
+// the agent reconciles.
 func TestSimSlowAgentIsCut(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("4s")
-		n, l := c.node(child.node), c.led()
+		n, l := c.node(child.node), c.waitLeader()
 		n.freeze()
 		hub, session := l.coord.Leader().Agents, n.agent.Session()
 		s := hub.Conn(session)
 		for i := range 2*wire.MaxQueuedFrames + 2 {
 			s.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: fmt.Sprintf("Rnone:%d:1", i+1)}})
 			if i == 10 {
-				time.Sleep(10 * time.Millisecond) // what the sockets take
+				time.Sleep(10 * time.Millisecond) // let the socket buffers fill
 			}
 		}
 		c.value(c.trigger("flow", "1ms"), time.Second, `"1ms"`)
@@ -78,8 +78,7 @@ func TestSimSlowAgentIsCut(t *testing.T) {
 	})
 }
 
-// Waits of many shapes, each of which is decided while it is being made: no wake-up is lost and no
-// slot.
+// Waits of many kinds race with the results that they wait for. No wake-up or slot is lost.
 func TestSimWakeUpsAreNotLost(t *testing.T) {
 	programs := map[string]program{"work": work, "race": func(b *simBody, arg string) (string, error) {
 		r := newProgramRand(arg)
@@ -94,7 +93,7 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 			}
 			b.sleep(time.Duration(r.IntN(4000)) * time.Microsecond)
 			timeout := []time.Duration{-1, -1, 0, time.Millisecond, 3 * time.Millisecond}[r.IntN(5)]
-			if _, err := b.selects(timeout, handles...); err != nil {
+			if _, err := b.waitAny(timeout, handles...); err != nil {
 				return "", err
 			}
 			if r.IntN(2) == 0 {
@@ -122,8 +121,8 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 	})
 }
 
-// One of several awaited comes, then something else is awaited: the late ones of the first wait
-// take no slot.
+// One of several awaited executions finishes, and then a new wait begins. Late results of the first
+// wait take no slot.
 func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 	programs := map[string]program{"work": work, "first": func(b *simBody, how string) (string, error) {
 		var handles []string
@@ -138,7 +137,7 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 		if how == "timeout" {
 			timeout, handles = 50*time.Millisecond, handles[1:]
 		}
-		if _, err := b.selects(timeout, handles...); err != nil {
+		if _, err := b.waitAny(timeout, handles...); err != nil {
 			return "", err
 		}
 		return b.call("work", "1ms")
@@ -150,13 +149,13 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 	})
 }
 
-// What the leader says of an execution that the agent knows starts nothing, at whatever time it
-// comes.
+// A message from the leader about an execution that the agent already has starts nothing, whenever
+// it arrives.
 func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1s")
 		c.eventually("it runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
-		l, n := c.led(), c.node(c.effects.of(id.String())[0].node)
+		l, n := c.waitLeader(), c.node(c.effects.of(id.String())[0].node)
 		again := func() {
 			view := l.store.View()
 			l.coord.Leader().Agents.Conn(n.agent.Session()).Send(leader.AssignFrame(view, view.Execution(id)))
@@ -172,11 +171,11 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 	})
 }
 
-// A cancellation that an agent could not be told of reaches it when it is back.
+// A cancellation that could not be delivered to an agent reaches it when it reconnects.
 func TestSimCancelReachesAgentsThatWereAway(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("1m")
-		n, l := c.node(child.node), c.led()
+		n, l := c.node(child.node), c.waitLeader()
 		ways := [][2]string{{l.name, n.name}, {n.name, l.name}}
 		c.simNet.change(func() { c.simNet.cuts[ways[0]], c.simNet.cuts[ways[1]] = true, true })
 		c.cutStreams(n)
@@ -190,8 +189,7 @@ func TestSimCancelReachesAgentsThatWereAway(t *testing.T) {
 	})
 }
 
-// A stream on which nothing arrives any more, without an end: the agent opens another one before
-// its lease is over.
+// A stream hangs without being closed. The agent opens another one before its lease expires.
 func TestSimHungStreamIsLeft(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("30s")
@@ -207,8 +205,8 @@ func TestSimHungStreamIsLeft(t *testing.T) {
 	})
 }
 
-// A leader whose proposals or questions fail for a while without the end of its term goes on
-// leading.
+// A leader whose proposals or confirmations fail temporarily, without its term ending, remains the
+// leader.
 func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
@@ -217,7 +215,7 @@ func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 			triggered := make(chan struct{})
 			go func() { c.trigger("flow", "1ms"); close(triggered) }()
 			time.Sleep(time.Second)
-			// Something that changes nothing has to be confirmed too.
+			// A request that changes nothing must be confirmed too.
 			go func() { _, _ = n.coord.Decide(t.Context(), &scheduler.LoseSession{Session: "none"}) }()
 			time.Sleep(time.Second)
 			n.sim.fail(fault, false)
@@ -238,13 +236,13 @@ func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 	})
 }
 
-// A step is run again while its agent cannot be reached: the new attempt waits until the old one is
-// known to be dead.
+// A step is rerun while its agent is unreachable. The new attempt waits until the old one is known
+// to be dead.
 func TestSimAttemptsDoNotOverlap(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1m")
 		c.eventually("it runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
-		l := c.led()
+		l := c.waitLeader()
 		way := [2]string{l.name, c.effects.of(id.String())[0].node}
 		c.simNet.change(func() { c.simNet.cuts[way] = true })
 		w := l.store.View().WorkspaceByName("p", "w").ID

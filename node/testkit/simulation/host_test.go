@@ -9,11 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 )
 
-// staleFor is how long a thawed process believes what it believed before: it reads its sockets
-// before its Raft notices.
+// staleFor is how long a thawed process acts on stale state: it reads its sockets before its Raft
+// instance detects the change.
 const staleFor = 300 * time.Millisecond
 
-// simHost is Raft as the coordinator of a node that may be frozen sees it.
+// simHost is the coordinator's view of Raft on a node that may be frozen.
 type simHost struct {
 	*consensus.Host
 	node   *simNode
@@ -26,8 +26,8 @@ type simHost struct {
 	failing map[string]bool
 }
 
-// fail makes proposals or confirmations fail at once, as they do while the lead is being handed
-// over in vain, or while the connections for questions are down and Raft's are not.
+// fail makes proposals or confirmations fail immediately, as they do during an unsuccessful
+// leadership transfer, or while the connections for confirmations are down and Raft's are not.
 func (h *simHost) fail(what string, fails bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -51,7 +51,7 @@ func newSimHost(n *simNode) *simHost {
 
 func (h *simHost) stop() { h.cancel(); h.wg.Wait() }
 
-// forward hands leadership on, late to a node that was frozen meanwhile.
+// forward relays leadership events, with a delay if the node was frozen in the meantime.
 func (h *simHost) forward() {
 	for {
 		select {

@@ -14,8 +14,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// asks makes an input and gives its id.
-func (b *simBody) asks(req pyexec.InputRequest) (string, error) {
+// requestInput creates an input and returns its id.
+func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
 	b.number++
 	req.Number = b.number
 	type answer struct {
@@ -23,15 +23,15 @@ func (b *simBody) asks(req pyexec.InputRequest) (string, error) {
 		err error
 	}
 	ch := make(chan answer, 1)
-	b.say(func() {
+	b.send(func() {
 		b.host.Input(req, func(r pyexec.InputReply, err error) { ch <- answer{r.InputID, err} })
 	})
 	a := take(b, ch)
 	return a.id, a.err
 }
 
-// hears waits for the response to an input, or polls.
-func (b *simBody) hears(id string, poll bool) (*pyexec.Outcome, error) {
+// awaitInput waits for the response to an input, or polls for it.
+func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 	b.number++
 	req := pyexec.SelectRequest{Number: b.number, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
 	if poll {
@@ -42,18 +42,18 @@ func (b *simBody) hears(id string, poll bool) (*pyexec.Outcome, error) {
 		err error
 	}
 	ch := make(chan answer, 1)
-	b.say(func() {
+	b.send(func() {
 		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- answer{o, err} })
 	})
 	a := take(b, ch)
 	return a.out, a.err
 }
 
-// asking are the programs "ask", which asks and waits, and "poll", which asks and looks every 200
-// ms. began is told by execution when they begin to.
-func asking(began *sync.Map) map[string]program {
+// inputPrograms returns the programs "ask", which requests an input and waits, and "poll", which
+// requests one and polls every 200 ms. began records, by execution, when they start waiting.
+func inputPrograms(began *sync.Map) map[string]program {
 	ask := func(b *simBody) (string, error) {
-		id, err := b.asks(pyexec.InputRequest{Template: "Go on?", Schema: `{"type":"string"}`})
+		id, err := b.requestInput(pyexec.InputRequest{Template: "Go on?", Schema: `{"type":"string"}`})
 		b.sleep(time.Second) // the mesh is idle now
 		began.Store(b.job.ExecutionID, time.Now())
 		return id, err
@@ -64,7 +64,7 @@ func asking(began *sync.Map) map[string]program {
 			if err != nil {
 				return "", err
 			}
-			out, err := b.hears(id, false)
+			out, err := b.awaitInput(id, false)
 			if err != nil {
 				return "", err
 			}
@@ -76,7 +76,7 @@ func asking(began *sync.Map) map[string]program {
 				return "", err
 			}
 			for {
-				out, err := b.hears(id, true)
+				out, err := b.awaitInput(id, true)
 				if err != nil {
 					return "", err
 				}
@@ -89,12 +89,11 @@ func asking(began *sync.Map) map[string]program {
 	}
 }
 
-// An input is shown to people within 50 ms after an execution has begun to wait for it, though
-// nothing else happens in the mesh. The response reaches the execution, though the lead goes to
-// another node meanwhile.
+// An input is listed within 50 ms after an execution starts waiting for it, even in an otherwise
+// idle mesh. The response reaches the execution despite a leader change.
 func TestSimInputs(t *testing.T) {
 	var times sync.Map
-	inCluster(t, 3, 1, asking(&times), func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 1, inputPrograms(&times), func(t *testing.T, c *simCluster) {
 		for _, target := range []string{"ask", "poll"} {
 			root := c.trigger(target, "")
 			var began any
@@ -108,14 +107,14 @@ func TestSimInputs(t *testing.T) {
 				t.Errorf("%s: listed after %s", target, took)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			_ = c.led().host.TransferLeadership(ctx)
+			_ = c.waitLeader().host.TransferLeadership(ctx)
 			cancel()
 			time.Sleep(2 * time.Second)
 			r := &scheduler.RespondInput{RequestID: ulid.Make().String(), Input: in.String(), Value: state.Value{Data: []byte(`"yes"`)}}
 			c.eventually("it is answered", 10*time.Second, func() bool {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				reply, err := c.led().coord.Decide(ctx, r)
+				reply, err := c.waitLeader().coord.Decide(ctx, r)
 				if err == nil && reply.Err != nil {
 					t.Fatal(reply.Err)
 				}
@@ -126,27 +125,27 @@ func TestSimInputs(t *testing.T) {
 	})
 }
 
-// Questions are taken back together although all of them do not fit an entry.
+// Inputs are withdrawn together even if they do not all fit in one entry.
 func TestSimLargeInputsAreTakenBackTogether(t *testing.T) {
 	const questions = 12
 	programs := map[string]program{"regrets": func(b *simBody, _ string) (string, error) {
 		var handles []pyexec.Handle
 		for range questions {
-			id, err := b.asks(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
+			id, err := b.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
 			if err != nil {
 				return "", err
 			}
 			handles = append(handles, pyexec.Handle{Type: "input", ID: id})
 		}
 		ch := make(chan error, 1)
-		b.say(func() { b.host.Cancel(pyexec.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
+		b.send(func() { b.host.Cancel(pyexec.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
 		return "1", take(b, ch)
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
 		root := c.trigger("regrets", "")
 		c.value(root, 10*time.Second, `"1"`)
 		for n := range questions {
-			in := c.led().store.View().Input(state.InputID{Run: root.Run, Number: n + 1})
+			in := c.waitLeader().store.View().Input(state.InputID{Run: root.Run, Number: n + 1})
 			if in.Response == nil || in.Response.Type != state.ResponseCancelled {
 				t.Errorf("question %d ended as %+v", n+1, in.Response)
 			}
@@ -154,22 +153,22 @@ func TestSimLargeInputsAreTakenBackTogether(t *testing.T) {
 	})
 }
 
-// treeAsks asks what others of the run may ask too, and waits; it notes what it hears.
+// treeAsks requests an input that other executions of the run may also request, waits, and records
+// the response.
 func treeAsks(b *simBody, key string) error {
-	id, err := b.asks(pyexec.InputRequest{Template: "?", Key: key})
+	id, err := b.requestInput(pyexec.InputRequest{Template: "?", Key: key})
 	if err != nil {
 		return err
 	}
-	out, err := b.hears(id, false)
+	out, err := b.awaitInput(id, false)
 	if err == nil && out.Status == pyexec.StatusOK {
-		b.runner.node.c.heard.Store([2]string{b.job.ExecutionID, id}, string(out.Value.Value))
+		b.runner.node.c.inputAnswers.Store([2]string{b.job.ExecutionID, id}, string(out.Value.Value))
 	}
 	return err
 }
 
-// people answer what is listed, each question with a word of its own, until the returned function
-// is called.
-func (n *nemesis) people() (stop func()) {
+// answerInputs answers each listed input with a unique word until the returned function is called.
+func (n *nemesis) answerInputs() (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -195,11 +194,11 @@ func (n *nemesis) people() (stop func()) {
 	return sync.OnceFunc(func() { close(done); wg.Wait() })
 }
 
-// checkHeard holds what bodies heard against what is recorded.
-func (n *nemesis) checkHeard() {
+// checkInputAnswers compares the responses that bodies received with the recorded ones.
+func (n *nemesis) checkInputAnswers() {
 	n.t.Helper()
-	view := n.led().store.View()
-	n.heard.Range(func(key, value any) bool {
+	view := n.waitLeader().store.View()
+	n.inputAnswers.Range(func(key, value any) bool {
 		id, _ := state.ParseInputID(key.([2]string)[1])
 		if in := view.Input(id); in == nil || in.Response == nil || string(in.Response.Value.Data) != value {
 			n.t.Errorf("%v heard %v, recorded is %+v", key, value, in)

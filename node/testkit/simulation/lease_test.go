@@ -17,11 +17,11 @@ const (
 	simFence   = simAbandon / 10 * 7
 )
 
-// spread starts a run whose child works on another node than its parent and neither is the
-// leader's.
+// spread starts a run whose parent and child run on different nodes, neither of which is the
+// leader.
 func (c *simCluster) spread(each string) (root state.ExecutionID, child effect) {
 	c.t.Helper()
-	l := c.led()
+	l := c.waitLeader()
 	others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
 	root = c.trigger("flow@"+others[0].name, others[1].name+" "+each)
 	c.eventually("the child runs", 5*time.Second, func() bool { return len(c.effects.of(root.Run+":2:1")) == 1 })
@@ -38,14 +38,14 @@ func (c *simCluster) node(name string) *simNode {
 	return nil
 }
 
-// completed is when an execution got its result, as time since boot.
+// completed returns when an execution got its result, as time since boot.
 func (c *simCluster) completed(id string) time.Duration {
 	parsed, _ := state.ParseExecutionID(id)
-	return time.UnixMilli(c.led().store.View().Execution(parsed).CompletedAt).Sub(c.began)
+	return time.UnixMilli(c.waitLeader().store.View().Execution(parsed).CompletedAt).Sub(c.began)
 }
 
-// A node dies for good: what ran on it is given up within five seconds after its lease is over, and
-// not before.
+// A node dies permanently. Its executions are abandoned within five seconds after its lease
+// expires, and not before.
 func TestSimNodeDies(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("1m")
@@ -61,11 +61,11 @@ func TestSimNodeDies(t *testing.T) {
 	})
 }
 
-// A node dies and what it ran may be tried again: another node does, and the caller sees only the
-// value.
+// A node dies while running a retryable execution. Another node retries it, and the caller sees
+// only the value.
 func TestSimRetryOnAnotherNode(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		var root state.ExecutionID
 		var first effect
 		for first.node == "" || first.node == l.name {
@@ -82,14 +82,14 @@ func TestSimRetryOnAnotherNode(t *testing.T) {
 	})
 }
 
-// An execution that waits for an attempt that failed gets the outcome of the one after it.
+// An execution that waits for a failed attempt gets the outcome of the next attempt.
 func TestSimRetrySeenByOthers(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		c.value(c.trigger("pair", "500ms"), 5*time.Second, `"500ms"`)
 	})
 }
 
-// Of three calls within their waiting time the last is made, and all callers get its value.
+// Of three calls within the delay, only the last runs, and all callers get its value.
 func TestSimDefer(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var roots []state.ExecutionID
@@ -108,8 +108,8 @@ func TestSimDefer(t *testing.T) {
 	})
 }
 
-// A frozen node: its supervisor kills what runs in time, its late messages change nothing, and it
-// comes back.
+// A node freezes. Its supervisor kills its executions in time, its late messages change nothing,
+// and it recovers.
 func TestSimFrozenAgent(t *testing.T) {
 	for name, length := range map[string]string{"the body outlives the lease": "1m", "the result waits": "3s"} {
 		t.Run(name, func(t *testing.T) {
@@ -128,7 +128,7 @@ func TestSimFrozenAgent(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				n.thaw()
-				c.serves(n)
+				c.waitServing(n)
 				id, _ := state.ParseExecutionID(child.execution)
 				if got := c.await(id, time.Second); got.Type != state.ResultAbandoned {
 					t.Errorf("a late result was taken: %v", got.Type)
@@ -138,8 +138,8 @@ func TestSimFrozenAgent(t *testing.T) {
 	}
 }
 
-// serves waits until a node executes again.
-func (c *simCluster) serves(n *simNode) {
+// waitServing waits until a node runs executions again.
+func (c *simCluster) waitServing(n *simNode) {
 	c.t.Helper()
 	c.eventually(n.name+" executes again", 30*time.Second, func() bool {
 		id := c.trigger("work", "50ms")
@@ -162,8 +162,8 @@ func TestSimShortFreeze(t *testing.T) {
 	})
 }
 
-// The leader freezes for long: agents on other nodes move to the next leader, and no process of
-// theirs is touched.
+// The leader freezes for a long time. Agents on other nodes move to the next leader, and none of
+// their processes is affected.
 func TestSimFrozenLeaderTouchesNobody(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -171,7 +171,7 @@ func TestSimFrozenLeaderTouchesNobody(t *testing.T) {
 			ids = append(ids, c.trigger("work", "30s"))
 		}
 		time.Sleep(time.Second)
-		l := c.led()
+		l := c.waitLeader()
 		l.freeze()
 		time.Sleep(12 * time.Second)
 		l.thaw()
@@ -180,11 +180,11 @@ func TestSimFrozenLeaderTouchesNobody(t *testing.T) {
 				c.value(id, 40*time.Second, `"30s"`)
 			}
 		}
-		c.serves(l)
+		c.waitServing(l)
 	})
 }
 
-// The same for a leader that is cut off without a word.
+// The same holds for a leader that is silently partitioned.
 func TestSimIsolatedLeaderTouchesNobody(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -192,7 +192,7 @@ func TestSimIsolatedLeaderTouchesNobody(t *testing.T) {
 			ids = append(ids, c.trigger("work", "30s"))
 		}
 		time.Sleep(time.Second)
-		l := c.led()
+		l := c.waitLeader()
 		c.isolate(l, true)
 		time.Sleep(20 * time.Second)
 		c.isolate(l, false)
@@ -204,14 +204,14 @@ func TestSimIsolatedLeaderTouchesNobody(t *testing.T) {
 				t.Errorf("%s on the cut-off node ended at %v and got %v at %v", id, e.end, r.Type, c.completed(id.String()))
 			}
 		}
-		c.serves(l)
+		c.waitServing(l)
 	})
 }
 
-// A deposed leader that does not know it yet answers no renewal.
+// A deposed leader that has not yet detected it acknowledges no renewal.
 func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		var others []*simNode
 		for _, n := range c.all() {
 			if n != l {
@@ -223,7 +223,7 @@ func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 				c.simNet.change(func() { c.simNet.cuts[[2]string{a.name, b.name}] = true })
 			}
 		}
-		c.loyal.Store(true)
+		c.stickyLeader.Store(true)
 		l.freeze()
 		time.Sleep(2500 * time.Millisecond)
 		if next := c.leader(); next == nil || next == l {
@@ -247,8 +247,8 @@ func (n *simNode) fenceAt() time.Duration {
 	return n.agent.Snapshot().Fence
 }
 
-// The lease is renewed in the moment in which it ends. Whatever the supervisor has done by then,
-// bodies can run again.
+// The lease is renewed just as it expires. Whatever the supervisor has done by then, bodies can run
+// again.
 func TestSimLeaseRenewedAsItEnds(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
@@ -267,8 +267,7 @@ func TestSimLeaseRenewedAsItEnds(t *testing.T) {
 	})
 }
 
-// The lease counts from the moment at which the answered renewal was sent, however late the answer
-// is read.
+// The lease counts from when the acknowledged renewal was sent, however late the reply is read.
 func TestSimLeaseCountsFromTheSending(t *testing.T) {
 	for _, offset := range []time.Duration{0, 300 * time.Millisecond, 600 * time.Millisecond} {
 		t.Run(offset.String(), func(t *testing.T) {

@@ -18,29 +18,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// running waits until the first body of an execution runs, and gives it.
+// running waits until the first body of an execution runs, and returns it.
 func (c *simCluster) running(id string) effect {
 	c.t.Helper()
 	c.eventually(id+" runs", 20*time.Second, func() bool { return len(c.effects.of(id)) == 1 })
 	return c.effects.of(id)[0]
 }
 
-// settled waits until an execution has the lease that it is entitled to.
-func (c *simCluster) settled(id string) {
+// waitLongLease waits until an execution has the longer lease that it is entitled to.
+func (c *simCluster) waitLongLease(id string) {
 	c.t.Helper()
 	parsed, _ := state.ParseExecutionID(id)
-	c.eventually(id+" has its longer lease", 20*time.Second, func() bool { return c.led().store.View().Execution(parsed).Lease > 0 })
+	c.eventually(id+" has its longer lease", 20*time.Second, func() bool { return c.waitLeader().store.View().Execution(parsed).Lease > 0 })
 }
 
 func (c *simCluster) silentSince(n *simNode) int64 {
-	if s := c.led().store.View().Session(n.agent.Session()); s != nil {
+	if s := c.waitLeader().store.View().Session(n.agent.Session()); s != nil {
 		return s.SilentSince
 	}
 	return -1
 }
 
-// A node is cut off for a minute. What is tried again when it is lost runs elsewhere soon, what is
-// not goes on and delivers its result, and the node keeps its session.
+// A node is partitioned for a minute. Executions that are retried on loss soon run elsewhere, the
+// others continue and deliver their results, and the node keeps its session.
 func TestSimCutOffForAMinute(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, long := c.spread("50s")
@@ -48,10 +48,10 @@ func TestSimCutOffForAMinute(t *testing.T) {
 		var retried state.ExecutionID
 		first := effect{}
 		for first.node != n.name {
-			retried = c.trigger("sturdy@"+c.led().name, "20s")
+			retried = c.trigger("sturdy@"+c.waitLeader().name, "20s")
 			first = c.running(retried.Run + ":2:1")
 		}
-		c.settled(long.execution)
+		c.waitLongLease(long.execution)
 		session, cut := n.agent.Session(), c.clock()
 		c.isolate(n, true)
 		c.value(retried, time.Minute, `"20s"`)
@@ -72,11 +72,11 @@ func TestSimCutOffForAMinute(t *testing.T) {
 	})
 }
 
-// A node is cut off before it reads its assignment, which therefore never begins: its caller waits
-// for a short lease only.
+// A node is partitioned before it reads its assignment, which therefore never starts. The caller
+// waits only for a short lease.
 func TestSimCutOffBeforeTheAssignment(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
 		c.isolate(others[0], true)
 		root := c.trigger("flow@"+others[1].name, others[0].name+" 1s")
@@ -84,22 +84,22 @@ func TestSimCutOffBeforeTheAssignment(t *testing.T) {
 			t.Errorf("the caller ended with %v %+v", r.Type, r.Error)
 		}
 		c.isolate(others[0], false)
-		c.serves(others[0])
+		c.waitServing(others[0])
 		if got := c.effects.of(root.Run + ":2:1"); len(got) > 0 {
 			t.Errorf("it began after all: %+v", got)
 		}
 	})
 }
 
-// While a node is cut off the mesh changes its default and its leader: the leases that are in force
-// stay as they are.
+// While a node is partitioned, the mesh changes its default lease and its leader. Existing leases
+// are unchanged.
 func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, long := c.spread("50s")
 		n := c.node(long.node)
-		c.settled(long.execution)
+		c.waitLongLease(long.execution)
 		c.isolate(n, true)
-		l := c.led()
+		l := c.waitLeader()
 		if reply, err := l.coord.Decide(t.Context(), &scheduler.PutSetting{Name: state.SettingLease, Value: 3_000}); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
@@ -113,23 +113,23 @@ func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 	})
 }
 
-// A person says that the machine is off: what waits for it goes on at once.
+// An operator declares the machine off. Everything that waits for it continues immediately.
 func TestSimNodeIsDeclaredLost(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, long := c.spread("10m")
 		n := c.node(long.node)
-		c.settled(long.execution)
+		c.waitLongLease(long.execution)
 		lost := &scheduler.LoseNode{Node: n.name}
-		if reply, err := c.led().coord.Decide(t.Context(), lost); err != nil || reply.Err == nil {
+		if reply, err := c.waitLeader().coord.Decide(t.Context(), lost); err != nil || reply.Err == nil {
 			t.Errorf("a node that answers was declared lost: %v %+v", err, reply)
 		}
 		n.kill()
 		c.eventually("it is seen", simAbandon+5*time.Second, func() bool { return c.silentSince(n) > 0 })
 		time.Sleep(time.Minute)
-		if r := c.led().store.View().Execution(root).Result; r != nil {
+		if r := c.waitLeader().store.View().Execution(root).Result; r != nil {
 			t.Errorf("it was given up before its lease had run out: %+v", r)
 		}
-		if reply, err := c.led().coord.Decide(t.Context(), lost); err != nil || reply.Err != nil {
+		if reply, err := c.waitLeader().coord.Decide(t.Context(), lost); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 		if r := c.await(root, time.Second); r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
@@ -139,7 +139,7 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 }
 
 // The machine of the only voter sleeps for an hour. No other node could have decided anything, so
-// nothing is killed or given up.
+// nothing is killed or abandoned.
 func TestSimTheOnlyVoterSleeps(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root := c.trigger("sturdy@n0", "20s")
@@ -153,8 +153,8 @@ func TestSimTheOnlyVoterSleeps(t *testing.T) {
 	})
 }
 
-// Two nodes join the only voter, which is then cut off: what it runs is fenced before it is given
-// up.
+// Two nodes join the only voter, which is then partitioned. Its executions are fenced before they
+// are abandoned.
 func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		first := c.all()[0]
@@ -165,7 +165,7 @@ func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 			t.Error("the only voter is fenced")
 		}
 		c.add(3)
-		c.complete()
+		c.waitAllReady()
 		cut := c.clock()
 		c.isolate(first, true)
 		c.eventually("it runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.of(root.Run+":2:2")) == 1 })
@@ -178,15 +178,15 @@ func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 	})
 }
 
-// A job ends on a node that is cut off, and the node starts again before it is back: the result
-// counts.
+// A job finishes on a partitioned node, which restarts before it reconnects. The result is
+// accepted.
 func TestSimAResultOutlivesItsNode(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		n := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
 		id := c.trigger("work@"+n.name, "15s")
 		c.running(id.String())
-		c.settled(id.String())
+		c.waitLongLease(id.String())
 		c.isolate(n, true)
 		time.Sleep(20 * time.Second)
 		n.kill()
@@ -208,7 +208,7 @@ func (n *simNode) report(ctx context.Context, q scheduler.Request) error {
 	return err
 }
 
-// add starts nodes until there are n, which then are to vote.
+// add starts nodes until there are n, all of which are to become voters.
 func (c *simCluster) add(n int) {
 	c.t.Helper()
 	c.size = n
@@ -225,8 +225,8 @@ func (c *simCluster) add(n int) {
 	}
 }
 
-// complete waits until all nodes vote and execute.
-func (c *simCluster) complete() {
+// waitAllReady waits until all nodes vote and execute.
+func (c *simCluster) waitAllReady() {
 	c.t.Helper()
 	n := c.size
 	c.eventually("all nodes vote and execute", time.Minute, func() bool {
@@ -245,10 +245,11 @@ func (c *simCluster) complete() {
 		}
 		return voters == n && open == n && len(l.coord.Leader().Agents.Soft().Sessions) == n
 	})
-	time.Sleep(time.Second) // what changes the members is done
+	time.Sleep(time.Second) // let membership changes finish
 }
 
-// A job ends in the middle of a partition of three hours: its result counts when that is over.
+// A job finishes in the middle of a three-hour partition. Its result is accepted when the partition
+// heals.
 func TestSimThreeHoursApart(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes minutes: set COFLUX_SLOW=1")
@@ -263,14 +264,14 @@ func TestSimThreeHoursApart(t *testing.T) {
 		return b.result(h)
 	}
 	inCluster(t, 3, 2, programs, func(t *testing.T, c *simCluster) {
-		l := c.led()
+		l := c.waitLeader()
 		n := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
 		root := c.trigger("trip", n.name+" 90m")
-		for c.running(root.String()).node == n.name { // which is to be alone
+		for c.running(root.String()).node == n.name { // n is the node to be isolated
 			root = c.trigger("trip", n.name+" 90m")
 		}
 		c.running(root.Run + ":2:1")
-		c.settled(root.Run + ":2:1")
+		c.waitLongLease(root.Run + ":2:1")
 		c.isolate(n, true)
 		time.Sleep(3 * time.Hour)
 		c.isolate(n, false)

@@ -22,10 +22,10 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// TestSimNemesis runs seeded faults against meshes that run random programs, heals them and checks
-// the invariants. COFLUX_SLOW=1 makes it 100, COFLUX_SIM_SEEDS sets how many; COFLUX_SIM_SEED=k
-// replays the faults and programs of one and prints them (Raft's own luck is not seeded: repeat a
-// rare one with -count).
+// TestSimNemesis injects seeded faults into meshes that run random programs, heals them and checks
+// the invariants. COFLUX_SLOW=1 runs 100 seeds, and COFLUX_SIM_SEEDS sets the number.
+// COFLUX_SIM_SEED=k replays and prints the faults and programs of one seed. Raft's own randomness
+// is not seeded, so repeat a rare failure with -count.
 func TestSimNemesis(t *testing.T) {
 	t.Parallel()
 	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
@@ -63,7 +63,7 @@ func simEnv(t *testing.T, name string, fallback uint64) uint64 {
 	return n
 }
 
-// nemesis breaks a cluster and lets clients work meanwhile.
+// nemesis injects faults into a cluster while clients use it.
 type nemesis struct {
 	*simCluster
 	rng     *rand.Rand
@@ -72,7 +72,7 @@ type nemesis struct {
 
 	mu    sync.Mutex // guards the rest
 	acked []state.ExecutionID
-	// hurt are the nodes that had a fault for which what they run may be lost.
+	// hurt holds the nodes that had a fault that may lose their executions.
 	hurt map[string]bool
 }
 
@@ -86,25 +86,25 @@ func nemesisRun(t *testing.T, seed uint64, log func(string, ...any)) {
 	n := &nemesis{simCluster: c, rng: rng, log: log, hurt: map[string]bool{}}
 	defer c.stop()
 	c.grow(cmp.Or(map[int]int{0: 1, 1: 5}[rng.IntN(10)], 3))
-	stop := n.people()
+	stop := n.answerInputs()
 	defer stop()
 	for range 4 + rng.IntN(5) {
 		for range rng.IntN(3) {
 			n.client()
 		}
 		n.fault()
-		n.rest(600)
+		n.sleepUpTo(600)
 	}
 	n.heal()
 	n.clients.Wait()
 	n.quiesce()
 	stop()
 	n.check()
-	n.checkHeard()
+	n.checkInputAnswers()
 }
 
-// rest lets up to so many milliseconds pass.
-func (n *nemesis) rest(ms int) { time.Sleep(time.Duration(1+n.rng.IntN(ms)) * time.Millisecond) }
+// sleepUpTo sleeps for a random time of up to ms milliseconds.
+func (n *nemesis) sleepUpTo(ms int) { time.Sleep(time.Duration(1+n.rng.IntN(ms)) * time.Millisecond) }
 
 // client triggers a run, and may do something to it later.
 func (n *nemesis) client() {
@@ -116,7 +116,7 @@ func (n *nemesis) client() {
 		n.mu.Lock()
 		n.acked = append(n.acked, id)
 		n.mu.Unlock()
-		workspace := n.led().store.View().WorkspaceByName("p", "w").ID
+		workspace := n.waitLeader().store.View().WorkspaceByName("p", "w").ID
 		time.Sleep(after)
 		switch what {
 		case 0:
@@ -127,7 +127,7 @@ func (n *nemesis) client() {
 	})
 }
 
-// fault does one bad thing.
+// fault injects one fault.
 func (n *nemesis) fault() {
 	victim := n.all()[n.rng.IntN(n.size)]
 	if l := n.leader(); l != nil && n.rng.IntN(3) == 0 {
@@ -140,24 +140,24 @@ func (n *nemesis) fault() {
 	switch what {
 	case 0, 1:
 		n.log("%v kill %s", n.clock(), victim.name)
-		n.hurts(victim)
+		n.markHurt(victim)
 		victim.kill()
 		n.later(2500, func() { n.log("%v restart %s", n.clock(), victim.name); n.restart(victim) })
 	case 2, 3:
 		n.log("%v isolate %s", n.clock(), victim.name)
-		n.hurts(victim)
+		n.markHurt(victim)
 		n.isolate(victim, true)
 		n.later(6000, func() { n.log("%v join %s", n.clock(), victim.name); n.isolate(victim, false) })
 	case 4, 5:
 		n.log("%v freeze %s", n.clock(), victim.name)
-		n.hurts(victim)
+		n.markHurt(victim)
 		victim.freeze()
 		n.later(6000, func() { n.log("%v thaw %s", n.clock(), victim.name); victim.thaw() })
 	case 6:
 		other := n.all()[n.rng.IntN(n.size)]
 		n.log("%v no frames from %s to %s", n.clock(), victim.name, other.name)
-		n.hurts(victim)
-		n.hurts(other)
+		n.markHurt(victim)
+		n.markHurt(other)
 		way := [2]string{victim.name, other.name}
 		n.simNet.change(func() { n.simNet.cuts[way] = true })
 		n.later(4000, func() { n.simNet.change(func() { n.simNet.cuts[way] = false }) })
@@ -178,9 +178,9 @@ func (n *nemesis) later(ms int, undo func()) {
 	n.clients.Go(func() { time.Sleep(d); undo() })
 }
 
-// hurts notes that a node may lose what it runs; without a majority, or with a lease that is
-// shorter than a change of the leader may take, every node may.
-func (n *nemesis) hurts(victim *simNode) {
+// markHurt records that a node may lose its executions. Without a majority, or with a lease shorter
+// than a failover may take, every node may.
+func (n *nemesis) markHurt(victim *simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hurt[victim.name] = true
@@ -197,7 +197,7 @@ func (n *nemesis) heal() {
 	n.log("%v healed", n.clock())
 }
 
-// ask has a request decided, whatever the answer.
+// ask submits a request until it is decided, and ignores the answer.
 func (n *nemesis) ask(r scheduler.Request) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if l := n.leader(); l != nil {
@@ -235,12 +235,12 @@ func (n *nemesis) quiesce() {
 	})
 }
 
-// tree is a program that its argument, a number and a depth, decides. Its value is its own
-// execution id.
+// tree is a program determined by its argument, a number and a depth. It returns its own execution
+// id.
 func tree(b *simBody, arg string) (string, error) {
 	seed, id := arg, b.job.ExecutionID
 	if !strings.HasSuffix(id, ":1") {
-		seed += id[strings.LastIndexByte(id, ':'):] // another attempt has other luck
+		seed += id[strings.LastIndexByte(id, ':'):] // each attempt gets a different seed
 	}
 	r := newProgramRand(seed)
 	var depth int
@@ -253,7 +253,7 @@ func tree(b *simBody, arg string) (string, error) {
 		}
 		kind, options := "task", map[string]any{"delay": max(0, r.IntN(400)-300)}
 		if r.IntN(4) == 0 {
-			kind = "workflow" // a run of its own
+			kind = "workflow" // a separate run
 		}
 		if r.IntN(3) == 0 {
 			retries := &pyexec.Retries{BackoffMinMS: pyexec.Millis(r.IntN(200)), BackoffMaxMS: 200}
@@ -295,15 +295,15 @@ func treeWaits(b *simBody, r *rand.Rand, handles []string) error {
 		var err error
 		switch how {
 		case 0:
-			return nil // never mind
-		case 1: // whichever comes first, then what is left
-			_, err = b.selects(-1, handles[i:]...)
+			return nil // do not wait
+		case 1: // the first to finish, then the rest
+			_, err = b.waitAny(-1, handles[i:]...)
 		case 2:
-			_, err = b.selects(0, h)
+			_, err = b.waitAny(0, h)
 		case 3:
-			_, err = b.selects(time.Duration(r.IntN(200))*time.Millisecond, handles...)
+			_, err = b.waitAny(time.Duration(r.IntN(200))*time.Millisecond, handles...)
 		default:
-			_, err = b.selects(-1, h)
+			_, err = b.waitAny(-1, h)
 		}
 		if err != nil {
 			return err

@@ -18,14 +18,14 @@ func (b *simBody) has(stream string, item int) (there bool) {
 	ch, now := make(chan bool, 1), pyexec.Millis(0)
 	b.number++
 	req := pyexec.SelectRequest{Number: b.number, Timeout: &now, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
-	b.say(func() { b.host.Select(req, func(o *pyexec.Outcome, _ error) { ch <- o != nil }) })
+	b.send(func() { b.host.Select(req, func(o *pyexec.Outcome, _ error) { ch <- o != nil }) })
 	return take(b, ch)
 }
 
-// leaves gives the process up until a stream has an item.
-func (b *simBody) leaves(stream string, item int) error {
+// suspendUntilItem suspends the execution until a stream has an item.
+func (b *simBody) suspendUntilItem(stream string, item int) error {
 	ch := make(chan error, 1)
-	b.say(func() {
+	b.send(func() {
 		b.host.Suspend(pyexec.SuspendRequest{Stream: &pyexec.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
 	})
 	if err := take(b, ch); err != nil {
@@ -34,12 +34,12 @@ func (b *simBody) leaves(stream string, item int) error {
 	return take(b, make(chan error)) // until it is killed
 }
 
-// patient are the programs whose reader gives its process up while nothing comes.
-var patient = map[string]program{
-	// rests hands over the numbers below 60, more slowly than its reader waits for them.
+// suspendingReaders holds the programs whose reader suspends while no item is available.
+var suspendingReaders = map[string]program{
+	// rests yields the numbers below 60, at intervals longer than its reader waits.
 	"rests": func(b *simBody, _ string) (string, error) {
 		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- b.give(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
+		go func() { written <- b.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
 		reader, err := b.submit("adds", take(b, opened))
 		if err != nil {
 			return "", err
@@ -47,13 +47,13 @@ var patient = map[string]program{
 		seen, err := b.result(reader)
 		return seen, errors.Join(err, take(b, written))
 	},
-	// adds counts and adds up what comes. It keeps both with each item.
+	// adds counts and sums the items. It checkpoints both after each item.
 	"adds": func(b *simBody, id string) (string, error) {
-		count, sum := b.found("count"), b.found("sum")
-		s := &simStreams{bell: make(chan struct{}, 1)}
+		count, sum := b.loadCheckpoint("count"), b.loadCheckpoint("sum")
+		s := &simStreams{wake: make(chan struct{}, 1)}
 		b.number++
 		req := pyexec.ReadRequest{Subscription: b.number, Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(count), Step: 1}}
-		b.say(func() { b.host.ReadStream(req, s) })
+		b.send(func() { b.host.ReadStream(req, s) })
 		for {
 			var next []pyexec.StreamItem
 			var reason string
@@ -66,8 +66,8 @@ var patient = map[string]program{
 				}
 				count, sum = count+1, sum+n
 				set := map[string]pyexec.Value{"count": pyexec.Inline(fmt.Append(nil, count)), "sum": pyexec.Inline(fmt.Append(nil, sum))}
-				b.say(func() { b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: set}, func() {}) })
-				b.say(func() { b.host.AckStream(req.Subscription, item.Number) })
+				b.send(func() { b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: set}, func() {}) })
+				b.send(func() { b.host.AckStream(req.Subscription, item.Number) })
 			}
 			switch {
 			case len(next) > 0:
@@ -76,8 +76,8 @@ var patient = map[string]program{
 			case reason != "":
 				return "", errors.New(reason)
 			case !b.has(id, count):
-				b.say(func() { b.host.LeaveStream(req.Subscription) })
-				return "", b.leaves(id, count)
+				b.send(func() { b.host.LeaveStream(req.Subscription) })
+				return "", b.suspendUntilItem(id, count)
 			default:
 				b.until(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 			}
@@ -85,17 +85,17 @@ var patient = map[string]program{
 	},
 }
 
-// A reader that gives its process up after each item sees every one once, also while the lead
-// changes and connections break. Its writer goes on because a reader waits, though none reads.
+// A reader that suspends after each item sees every item once, even while the leader changes and
+// connections break. The writer continues because a reader is waiting, although none is reading.
 func TestSimReadersThatGiveTheirProcessUp(t *testing.T) {
-	inCluster(t, 3, 2, patient, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 2, suspendingReaders, func(t *testing.T, c *simCluster) {
 		id := c.trigger("rests", "x")
 		for range 12 {
 			time.Sleep(time.Duration(rand.IntN(900)) * time.Millisecond)
 			live := c.live()
 			c.cutStreams(live[rand.IntN(len(live))])
 			if rand.IntN(3) == 0 {
-				_ = c.led().host.TransferLeadership(t.Context())
+				_ = c.waitLeader().host.TransferLeadership(t.Context())
 			}
 		}
 		c.value(id, 5*time.Minute, `"60 1770"`)

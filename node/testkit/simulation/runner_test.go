@@ -11,22 +11,22 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// effect is what one body really did, written outside the engine.
+// effect records what one body actually did, independently of the engine.
 type effect struct {
 	execution, node string
 	start, end      time.Duration // end 0 = still alive
 	killed          bool
-	said            string // its last word: a value, or "!" and an error
+	outcome         string // a value, or "!" and an error
 }
 
-// effects are the bodies of a cluster in the order of their starts.
+// effects records the bodies of a cluster in start order.
 type effects struct {
 	mu   sync.Mutex // guards all, and the entries
 	all  []*effect
 	read []reading
 }
 
-// reading is an outcome that a body was given.
+// reading is an outcome that a body received.
 type reading struct{ reader, execution, status, value string }
 
 func (l *effects) begin(execution, node string, at time.Duration) *effect {
@@ -45,11 +45,11 @@ func (l *effects) finish(e *effect, at time.Duration, killed bool) {
 	}
 }
 
-// last notes what a body said before its end.
-func (l *effects) last(e *effect, word string) {
+// setOutcome records the outcome that a body reported before it ended.
+func (l *effects) setOutcome(e *effect, word string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.said = word
+	e.outcome = word
 }
 
 func (l *effects) list() []effect {
@@ -62,7 +62,7 @@ func (l *effects) list() []effect {
 	return out
 }
 
-// of returns the bodies of one execution, in the order of their starts.
+// of returns the bodies of one execution in start order.
 func (l *effects) of(execution string) (out []effect) {
 	for _, e := range l.list() {
 		if e.execution == execution {
@@ -72,19 +72,19 @@ func (l *effects) of(execution string) (out []effect) {
 	return out
 }
 
-// simRunner stands for pyexec.Pool: bodies are Go functions, and a supervisor of its own kills them
-// at the deadline even when the node is frozen.
+// simRunner replaces pyexec.Pool. Bodies are Go functions, and a simulated supervisor kills them at
+// the deadline even if the node is frozen.
 type simRunner struct {
 	node *simNode
 
-	mu     sync.Mutex // guards the rest
-	bodies map[string]*simBody
-	fenced bool // Run refuses until Revive
-	over   bool // the node's process has ended
-	deaf   bool // the supervisor is gone
-	until  time.Duration
-	timer  *time.Timer
-	extra  map[string]time.Duration // by execution, beyond until
+	mu           sync.Mutex // guards the rest
+	bodies       map[string]*simBody
+	fenced       bool // Run refuses until Revive
+	exited       bool // the node's process has ended
+	unsupervised bool // the supervisor is gone
+	until        time.Duration
+	timer        *time.Timer
+	extra        map[string]time.Duration // by execution, beyond until
 }
 
 var _ agent.Runner = (*simRunner)(nil)
@@ -94,7 +94,7 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.over:
+	case r.exited:
 		return pyexec.ErrStopped
 	case r.fenced:
 		return pyexec.ErrFenced
@@ -109,7 +109,7 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	r.bodies[job.ExecutionID] = b
 	r.armLocked()
 	r.node.c.wg.Go(b.main)
-	r.node.c.wg.Go(b.speak)
+	r.node.c.wg.Go(b.readLoop)
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (r *simRunner) Kill(execution string) {
 	}
 }
 
-// KillAll is the fence; nothing of a frozen node does anything.
+// KillAll fences the node. It blocks while the node is frozen.
 func (r *simRunner) KillAll() {
 	if r.node.c.simNet.thawed(r.node.gone, r.node.name) {
 		r.fence()
@@ -142,7 +142,7 @@ func (r *simRunner) fence() {
 	}
 }
 
-// AliveUntil tells the supervisor when leases end.
+// AliveUntil sets the time at which the supervisor expires the leases.
 func (r *simRunner) AliveUntil(nanos int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -152,7 +152,7 @@ func (r *simRunner) AliveUntil(nanos int64) {
 	}
 }
 
-// Extend tells the supervisor of a longer lease.
+// Extend lengthens the lease of an execution in the supervisor.
 func (r *simRunner) Extend(execution string, by time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -160,7 +160,7 @@ func (r *simRunner) Extend(execution string, by time.Duration) {
 	r.armLocked()
 }
 
-// Lose ends executions for their leases; nothing of a frozen node does anything.
+// Lose ends executions whose leases have expired. It blocks while the node is frozen.
 func (r *simRunner) Lose(executions []string) {
 	if !r.node.c.simNet.thawed(r.node.gone, r.node.name) {
 		return
@@ -175,12 +175,12 @@ func (r *simRunner) Lose(executions []string) {
 	}
 }
 
-// armLocked sets the supervisor's timer to the next end of a lease. mu is held.
+// armLocked sets the supervisor's timer to the next lease expiry. mu must be held.
 func (r *simRunner) armLocked() {
 	if r.timer != nil {
 		r.timer.Stop()
 	}
-	if r.over || r.deaf || r.until == 0 {
+	if r.exited || r.unsupervised || r.until == 0 {
 		return
 	}
 	next := time.Duration(math.MaxInt64)
@@ -198,18 +198,18 @@ func (r *simRunner) armLocked() {
 func (r *simRunner) disarm() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.deaf = true
+	r.unsupervised = true
 	if r.timer != nil {
 		r.timer.Stop()
 	}
 }
 
-// guard does what the supervisor does when leases end.
+// guard does what the supervisor does when leases expire.
 func (r *simRunner) guard() {
 	r.mu.Lock()
 	var over []*simBody
 	for id, b := range r.bodies {
-		if !r.fenced && !r.over && r.until > 0 && r.node.c.clock() >= r.until+r.extra[id] {
+		if !r.fenced && !r.exited && r.until > 0 && r.node.c.clock() >= r.until+r.extra[id] {
 			over = append(over, b)
 		}
 	}
@@ -226,17 +226,17 @@ func (r *simRunner) guard() {
 func (r *simRunner) Revive(context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.over {
+	if r.exited {
 		return pyexec.ErrStopped
 	}
 	r.fenced = false
 	return nil
 }
 
-// die is the end of the node's process: its supervisor kills everything and sends no statement.
+// die ends the node's process. Its supervisor kills everything and sends no statement.
 func (r *simRunner) die() {
 	r.mu.Lock()
-	r.over = true
+	r.exited = true
 	if r.timer != nil {
 		r.timer.Stop()
 	}

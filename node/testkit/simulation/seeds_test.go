@@ -18,8 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// inCluster runs a test in a mesh of n nodes in virtual time, with frames in their encoding. With
-// COFLUX_SLOW=1, it also runs with frames as they are.
+// inCluster runs a test in a mesh of n nodes in virtual time, with encoded frames. With
+// COFLUX_SLOW=1, it also runs with unencoded frames.
 func inCluster(t *testing.T, n, slots int, programs map[string]program, test func(t *testing.T, c *simCluster)) {
 	t.Helper()
 	t.Parallel()
@@ -42,7 +42,7 @@ func inCluster(t *testing.T, n, slots int, programs map[string]program, test fun
 	}
 }
 
-// pinned adds, for each node, programs that it alone offers.
+// pinned adds, for each node, programs that only that node offers.
 func pinned(programs map[string]program, n int) map[string]program {
 	out := maps.Clone(programs)
 	for i := range n {
@@ -73,14 +73,14 @@ func (c *simCluster) onceEach() {
 	}
 }
 
-// work takes as long as its argument says.
+// work runs for the duration in its argument.
 func work(b *simBody, arg string) (string, error) {
 	d, err := time.ParseDuration(arg)
 	b.sleep(d)
 	return arg, err
 }
 
-// simPrograms are the targets of the tests by name.
+// simPrograms holds the targets of the tests by name.
 var simPrograms = map[string]program{
 	"work": work,
 	// flow waits for one child that works.
@@ -114,7 +114,7 @@ var simPrograms = map[string]program{
 		}
 		return count, nil
 	},
-	// fickle works and fails the first time.
+	// fickle does its work, and fails on the first attempt.
 	"fickle": func(b *simBody, arg string) (string, error) {
 		if _, err := work(b, arg); err != nil || strings.HasSuffix(b.job.ExecutionID, ":1") {
 			return "", cmp.Or(err, errors.New("not yet"))
@@ -131,7 +131,7 @@ var simPrograms = map[string]program{
 		}
 		return b.result(h)
 	},
-	// late calls work in a while, unless others do so too.
+	// late calls work after a delay, unless a later call replaces it.
 	"late": func(b *simBody, arg string) (string, error) {
 		h, err := b.submitWith(withOptions(map[string]any{"delay": 300, "defer": map[string]any{"params": true}}), "work", arg)
 		if err != nil {
@@ -139,7 +139,7 @@ var simPrograms = map[string]program{
 		}
 		return b.result(h)
 	},
-	// pair has what fickle gives read by another.
+	// pair passes the result of fickle to another execution to read.
 	"pair": func(b *simBody, arg string) (string, error) {
 		h, err := b.submitRetried(1, "fickle", arg)
 		if err != nil {
@@ -156,7 +156,7 @@ var simPrograms = map[string]program{
 		_, err = b.result(h)
 		return "", err
 	},
-	// chatty submits and waits again and again until its time is over.
+	// chatty submits and waits repeatedly for the given duration.
 	"chatty": func(b *simBody, arg string) (string, error) {
 		d, _ := time.ParseDuration(arg)
 		n := 0
@@ -169,7 +169,7 @@ var simPrograms = map[string]program{
 	},
 }
 
-// A workflow calls a workflow, which is a run of its own, in a mesh whose slots are all taken by
+// A workflow calls a workflow, which is a separate run, in a mesh whose slots are all taken by
 // callers.
 func TestSimWorkflowsCallWorkflows(t *testing.T) {
 	inCluster(t, 3, 1, simPrograms, func(t *testing.T, c *simCluster) {
@@ -190,14 +190,14 @@ func TestSimMainJob(t *testing.T) {
 	})
 }
 
-// One slot runs any depth of nested calls: a blocked caller gives its slot back.
+// One slot is enough for any depth of nested calls, because a blocked caller releases its slot.
 func TestSimFiftyDeepOnOneSlot(t *testing.T) {
 	inCluster(t, 1, 1, simPrograms, func(t *testing.T, c *simCluster) {
 		c.value(c.trigger("down", "50"), 10*time.Second, `"50"`)
 	})
 }
 
-// Children may not starve behind roots: 500 runs on eight slots come to their end.
+// Children must not starve behind roots: 500 runs on eight slots all finish.
 func TestSimFiveHundredRootsOnEightSlots(t *testing.T) {
 	inCluster(t, 1, 8, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -220,7 +220,7 @@ func TestSimFiveHundredRootsOnEightSlots(t *testing.T) {
 	})
 }
 
-// Blocked roots use no slots, but they are processes: at most 16 for each slot live at once.
+// Blocked roots use no slots, but they are processes, so at most 16 per slot are alive at once.
 func TestSimBlockedRootsAreCapped(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -246,7 +246,7 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 	})
 }
 
-// The lead ends while a child runs on another node: the run completes, no body runs twice and none
+// The leader dies while a child runs on another node. The run completes, and no body runs twice or
 // is killed.
 func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 	inCluster(t, 3, 1, simPrograms, func(t *testing.T, c *simCluster) {
@@ -255,7 +255,7 @@ func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 			ids = append(ids, c.trigger("flow", "2s"))
 		}
 		time.Sleep(500 * time.Millisecond)
-		l := c.led()
+		l := c.waitLeader()
 		l.kill()
 		survived := 0
 		for _, id := range ids {
@@ -286,8 +286,7 @@ func (c *simCluster) touched(run, node string) bool {
 	return false
 }
 
-// Results that come while there is no leader are kept, submissions of that time wait, and no body
-// notices it.
+// While there is no leader, results are kept, submissions wait, and no body is affected.
 func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -296,7 +295,7 @@ func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 		}
 		for range 3 {
 			time.Sleep(700 * time.Millisecond)
-			l := c.led()
+			l := c.waitLeader()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			_ = l.host.TransferLeadership(ctx)
 			cancel()

@@ -8,9 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// simNet is the network between the nodes of a simulated cluster, beside Raft's own. It says which
-// nodes are cut off from each other and which are frozen. Messages on their way are kept, and
-// arrive when the way is open again, as with TCP.
+// simNet is the network between the nodes of a simulated cluster, separate from Raft's. It records
+// which nodes are partitioned from each other and which are frozen. Messages in flight are kept and
+// arrive when the link is restored, as with TCP.
 type simNet struct {
 	mu      sync.Mutex // guards the rest
 	cuts    map[[2]string]bool
@@ -31,21 +31,22 @@ func (n *simNet) change(f func()) {
 	n.changed = make(chan struct{})
 }
 
-// cut reports whether nothing gets from one node to another.
+// cut reports whether the link from one node to another is down.
 func (n *simNet) cut(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.cuts[[2]string{from, to}]
 }
 
-// delay is how long a frame takes.
+// delay returns the latency of a frame.
 func (n *simNet) delay() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.latency
 }
 
-// until blocks until ok, which is asked under the lock; false when done came first.
+// until blocks until ok, which is called under the lock, returns true. It returns false if done is
+// closed first.
 func (n *simNet) until(done <-chan struct{}, ok func() bool) bool {
 	for {
 		n.mu.Lock()
@@ -62,7 +63,7 @@ func (n *simNet) until(done <-chan struct{}, ok func() bool) bool {
 	}
 }
 
-// socketFrames is what a socket takes for a process that does not read, about.
+// socketFrames is roughly how many frames a socket buffers for a process that does not read.
 const socketFrames = 64
 
 // open reports whether frames from one end reach the other now.
@@ -82,14 +83,14 @@ func (n *simNet) thawed(done <-chan struct{}, name string) bool {
 type simPipe struct {
 	net     *simNet
 	ends    [2]*simEnd // agent, leader
-	encoded bool       // frames travel in their encoding
-	hung    bool       // nothing arrives any more, ever; guarded by net.mu
+	encoded bool       // frames are encoded and decoded
+	hung    bool       // delivery has stopped permanently; guarded by net.mu
 	dead    chan struct{}
 	once    sync.Once
 	wg      sync.WaitGroup
 }
 
-// simEnd is one end of it.
+// simEnd is one end of a simPipe.
 type simEnd struct {
 	pipe    *simPipe
 	node    *simNode
@@ -108,8 +109,8 @@ func newSimPipe(n *simNet, agent, leader *simNode, encoded bool) *simPipe {
 	return p
 }
 
-// pump carries frames one way. The end of one side reaches the other like a frame: not while the
-// way is cut.
+// pump carries frames in one direction. A close propagates like a frame, so not while the link is
+// down.
 func (p *simPipe) pump(from, to *simEnd) {
 	for {
 		frames, err := from.out.Take(context.Background())
@@ -140,7 +141,7 @@ func (p *simPipe) pump(from, to *simEnd) {
 	}
 }
 
-// sever ends both sides at once.
+// sever closes both ends at once.
 func (p *simPipe) sever() {
 	p.once.Do(func() { close(p.dead) })
 	for _, e := range p.ends {
@@ -152,7 +153,7 @@ func (e *simEnd) Send(f *wire.Frame) { e.out.Put(f) }
 
 func (e *simEnd) Recv(ctx context.Context) ([]*wire.Frame, error) {
 	frames, err := e.in.Take(ctx)
-	// What came while the node was frozen is read when it runs again.
+	// Frames that arrived while the node was frozen are read when it resumes.
 	if !e.pipe.net.thawed(e.node.gone, e.node.name) {
 		return nil, wire.ErrCut
 	}

@@ -18,14 +18,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simStreams are the messages that a body gets about its streams.
+// simStreams collects the messages that a body receives about its streams.
 type simStreams struct {
 	mu     sync.Mutex // guards the rest
-	bell   chan struct{}
+	wake   chan struct{}
 	credit int64
 	closed bool // by force
 	items  []pyexec.StreamItem
-	reason string // why nothing follows
+	reason string // why the stream ended
 }
 
 func (s *simStreams) change(f func()) {
@@ -33,7 +33,7 @@ func (s *simStreams) change(f func()) {
 	defer s.mu.Unlock()
 	f()
 	select {
-	case s.bell <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }
@@ -57,13 +57,13 @@ func (b *simBody) until(s *simStreams, ready func() bool) {
 		if ok {
 			return
 		}
-		take(b, s.bell)
+		take(b, s.wake)
 	}
 }
 
-// give hands over the numbers below n, with a pause after each. Buffer -1 has no limit.
-func (b *simBody) give(n int, buffer int64, pause time.Duration, opened func(id string)) error {
-	s := &simStreams{bell: make(chan struct{}, 1)}
+// produce yields the numbers below n, pausing after each. A buffer of -1 is unlimited.
+func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(id string)) error {
+	s := &simStreams{wake: make(chan struct{}, 1)}
 	req := pyexec.StreamRequest{}
 	if buffer >= 0 {
 		req.Buffer = &buffer
@@ -73,7 +73,7 @@ func (b *simBody) give(n int, buffer int64, pause time.Duration, opened func(id 
 		err error
 	}
 	ch := make(chan answer, 1)
-	b.say(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- answer{r, err} }) })
+	b.send(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- answer{r, err} }) })
 	a := take(b, ch)
 	if a.err != nil {
 		return a.err
@@ -85,22 +85,22 @@ func (b *simBody) give(n int, buffer int64, pause time.Duration, opened func(id 
 			s.change(func() { s.credit-- })
 		}
 		if item == int64(n) {
-			b.say(func() { b.host.CloseStream(a.Index, nil) })
+			b.send(func() { b.host.CloseStream(a.Index, nil) })
 			return nil
 		}
-		b.say(func() {
+		b.send(func() {
 			b.host.StreamItem(a.Index, pyexec.StreamItem{Number: item, Value: pyexec.Inline(fmt.Append(nil, item))}, func() {})
 		})
 		b.sleep(pause)
 	}
 }
 
-// read returns the items of a part of a stream, and why nothing follows.
+// read returns the items of a part of a stream, and the reason why it ended.
 func (b *simBody) read(id string, of pyexec.Stride, pause time.Duration) (items []string, reason string) {
-	s := &simStreams{bell: make(chan struct{}, 1)}
+	s := &simStreams{wake: make(chan struct{}, 1)}
 	b.number++
 	req := pyexec.ReadRequest{Subscription: b.number, Stream: id, Prefetch: 16, Stride: of}
-	b.say(func() { b.host.ReadStream(req, s) })
+	b.send(func() { b.host.ReadStream(req, s) })
 	for {
 		var next []pyexec.StreamItem
 		b.until(s, func() bool { return len(s.items) > 0 || s.reason != "" })
@@ -111,24 +111,25 @@ func (b *simBody) read(id string, of pyexec.Stride, pause time.Duration) (items 
 			}
 			items = append(items, string(item.Value.Value))
 			b.sleep(pause)
-			b.say(func() { b.host.AckStream(req.Subscription, item.Number) })
+			b.send(func() { b.host.AckStream(req.Subscription, item.Number) })
 		}
 		if len(next) == 0 {
-			b.say(func() { b.host.LeaveStream(req.Subscription) })
+			b.send(func() { b.host.LeaveStream(req.Subscription) })
 			return items, s.reason
 		}
 	}
 }
 
-// streamed are the programs that hand over values while they run.
+// streamed holds the programs that yield values while they run.
 var streamed = map[string]program{
-	// pair has a stream read by two, and gives what both have seen: "ITEMS BUFFER".
+	// pair starts two readers of a stream and returns what both saw. Its argument is "ITEMS
+	// BUFFER".
 	"pair": func(b *simBody, arg string) (string, error) {
 		words := strings.Fields(arg)
 		n, _ := strconv.Atoi(words[0])
 		buffer, _ := strconv.ParseInt(words[1], 10, 64)
 		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- b.give(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
+		go func() { written <- b.produce(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
 		var readers, seen []string
 		id := take(b, opened)
 		for range 2 {
@@ -150,7 +151,7 @@ var streamed = map[string]program{
 		}
 		return seen[0], take(b, written)
 	},
-	// reader says how many items it has seen, in their order, and why no more came.
+	// reader returns how many items it saw in order, and why the stream ended.
 	"reader": func(b *simBody, id string) (string, error) {
 		items, reason := b.read(id, pyexec.Stride{Step: 1}, 0)
 		for i, item := range items {
@@ -160,11 +161,11 @@ var streamed = map[string]program{
 		}
 		return fmt.Sprint(len(items), " ", reason), nil
 	},
-	// zipped makes a stream of so many items and has it read by zip.
+	// zipped creates a stream of n items and passes it to zip.
 	"zipped": func(b *simBody, n string) (string, error) {
 		items, _ := strconv.Atoi(n)
 		opened := make(chan string, 1)
-		go func() { _ = b.give(items, 0, 0, func(id string) { opened <- id }) }()
+		go func() { _ = b.produce(items, 0, 0, func(id string) { opened <- id }) }()
 		h, err := b.submit("zip", take(b, opened))
 		if err != nil {
 			return "", err
@@ -174,16 +175,16 @@ var streamed = map[string]program{
 	// zip reads a stream with two loops of one body, the second of which is one item ahead, and
 	// counts the pairs.
 	"zip": func(b *simBody, id string) (string, error) {
-		loops := []*simStreams{{bell: make(chan struct{}, 1)}, {bell: make(chan struct{}, 1)}}
+		loops := []*simStreams{{wake: make(chan struct{}, 1)}, {wake: make(chan struct{}, 1)}}
 		for i, s := range loops {
 			req := pyexec.ReadRequest{Subscription: int64(i), Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(i), Step: 1}}
-			b.say(func() { b.host.ReadStream(req, s) })
+			b.send(func() { b.host.ReadStream(req, s) })
 		}
 		last := []int64{-1, -1}
 		for pairs := 0; ; pairs++ {
 			for i, s := range loops {
 				if done := last[i]; done >= 0 {
-					b.say(func() { b.host.AckStream(int64(i), done) })
+					b.send(func() { b.host.AckStream(int64(i), done) })
 				}
 				b.until(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 				if len(s.items) == 0 {
@@ -193,27 +194,27 @@ var streamed = map[string]program{
 			}
 		}
 	},
-	// wrong hands over an item that cannot be kept, and goes on until its reader has seen the end.
+	// wrong yields an item that cannot be stored, and continues until its reader has seen the end.
 	"wrong": func(b *simBody, _ string) (string, error) {
 		opened := make(chan string, 1)
-		go func() { _ = b.give(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
+		go func() { _ = b.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
 		id := take(b, opened)
 		item := pyexec.Inline([]byte("1"))
 		item.References = []json.RawMessage{json.RawMessage(`["asset","Anone","",1,1]`)}
-		b.say(func() { b.host.StreamItem(0, pyexec.StreamItem{Value: item}, func() {}) })
+		b.send(func() { b.host.StreamItem(0, pyexec.StreamItem{Value: item}, func() {}) })
 		h, err := b.submit("reader", id)
 		if err != nil {
 			return "", err
 		}
 		return b.result(h)
 	},
-	// lost hands over items until its node is gone.
+	// lost yields items until its node is gone.
 	"lost": func(b *simBody, _ string) (string, error) {
-		return "", b.give(1_000_000, -1, 5*time.Millisecond, func(id string) { b.runner.node.c.answers <- id })
+		return "", b.produce(1_000_000, -1, 5*time.Millisecond, func(id string) { b.runner.node.c.answers <- id })
 	},
 }
 
-// Several readers on other nodes see each item once, in order, while the lead changes.
+// Several readers on other nodes see each item once, in order, while the leader changes.
 func TestSimStreams(t *testing.T) {
 	for _, buffer := range []int{-1, 0, 7} {
 		t.Run(fmt.Sprint("buffer ", buffer), func(t *testing.T) {
@@ -221,7 +222,7 @@ func TestSimStreams(t *testing.T) {
 				id := c.trigger("pair", fmt.Sprint("1500 ", buffer))
 				for range 3 {
 					time.Sleep(400 * time.Millisecond)
-					_ = c.led().host.TransferLeadership(t.Context())
+					_ = c.waitLeader().host.TransferLeadership(t.Context())
 				}
 				c.value(id, 2*time.Minute, `"1500 complete"`)
 			})
@@ -229,7 +230,7 @@ func TestSimStreams(t *testing.T) {
 	}
 }
 
-// Connections to the leader break at any moment, and all executions go on.
+// Connections to the leader break at arbitrary times, and all executions continue.
 func TestSimStreamsWhileConnectionsBreak(t *testing.T) {
 	for _, buffer := range []int{0, 3} {
 		t.Run(fmt.Sprint("buffer ", buffer), func(t *testing.T) {
@@ -259,7 +260,7 @@ func TestSimManyStreamsOnFewSlots(t *testing.T) {
 	})
 }
 
-// Readers do not wait for the end of a process whose items are refused.
+// Readers do not wait for the exit of a process whose items are refused.
 func TestSimStreamsWithARefusedItem(t *testing.T) {
 	inCluster(t, 1, 2, streamed, func(t *testing.T, c *simCluster) {
 		r := c.await(c.trigger("wrong", "x"), time.Minute)
@@ -284,8 +285,8 @@ func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 	})
 }
 
-// When the writer's node is lost, readers get what is committed, then an end. Late ones see the
-// same.
+// When the writer's node is lost, readers get the committed items and then the end of the stream.
+// Late readers see the same.
 func TestSimStreamsOfALostNode(t *testing.T) {
 	inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
 		c.answers = make(chan string, 1)
@@ -293,7 +294,7 @@ func TestSimStreamsOfALostNode(t *testing.T) {
 		stream := <-c.answers
 		early := c.trigger("reader", stream)
 		for c.effects.of(early.String()) == nil || c.effects.of(early.String())[0].node == c.effects.of(writer.String())[0].node {
-			time.Sleep(50 * time.Millisecond) // a reader that dies with the writer says nothing
+			time.Sleep(50 * time.Millisecond) // a reader that dies with the writer reports nothing
 			early = c.trigger("reader", stream)
 			c.running(early.String())
 		}
@@ -311,7 +312,7 @@ func TestSimStreamsOfALostNode(t *testing.T) {
 			t.Errorf("a reader has seen %q", text)
 		}
 		id, _ := state.ParseStreamID(stream)
-		view := c.led().store.View()
+		view := c.waitLeader().store.View()
 		chunks := slices.Collect(view.Chunks(id, 0))
 		if !slices.IsSortedFunc(chunks, func(a, b *state.Chunk) int { return cmp.Compare(a.Next(), b.First+1) }) {
 			t.Error("the chunks leave a gap")

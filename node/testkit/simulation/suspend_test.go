@@ -12,15 +12,15 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// memoised calls work in a way that every attempt finds it again.
+// memoised calls work with memoization, so that every attempt finds the same call.
 func (b *simBody) memoised(arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
 }
 
-// suspended are the programs that give their process up.
+// suspended holds the programs that suspend.
 var suspended = map[string]program{
 	"work": work,
-	// frugal waits for works of the given times: "TIMEOUT WORK..."
+	// frugal waits for calls of work with the given durations: "TIMEOUT WORK..."
 	"frugal": func(b *simBody, arg string) (string, error) {
 		words := strings.Fields(arg)
 		timeout, err := time.ParseDuration(words[0])
@@ -35,7 +35,7 @@ var suspended = map[string]program{
 			}
 			handles = append(handles, h)
 		}
-		out, err := b.suspends(timeout, handles...)
+		out, err := b.waitOrSuspend(timeout, handles...)
 		switch {
 		case err != nil:
 			return "", err
@@ -55,7 +55,7 @@ var suspended = map[string]program{
 			return "", err
 		}
 		ch := make(chan error, 1)
-		b.say(func() {
+		b.send(func() {
 			b.host.Suspend(pyexec.SuspendRequest{Delay: pyexec.Millis(d.Milliseconds()), ExecuteAfter: 1}, func(err error) { ch <- err })
 		})
 		if err := take(b, ch); err != nil {
@@ -64,7 +64,7 @@ var suspended = map[string]program{
 		b.sleep(time.Minute)
 		return "", errors.New("the process lives on")
 	},
-	// both waits in two threads, in one of them without a time.
+	// both waits in two threads, one of them without a timeout.
 	"both": func(b *simBody, arg string) (string, error) {
 		h, err := b.memoised("500ms")
 		if err != nil || strings.HasSuffix(b.job.ExecutionID, ":2") {
@@ -77,27 +77,27 @@ var suspended = map[string]program{
 		now := pyexec.Millis(20)
 		select2.Number, select2.Timeout = b.number, &now
 		for _, req := range []pyexec.SelectRequest{select1, select2} {
-			b.say(func() {
+			b.send(func() {
 				b.host.Select(req, func(o *pyexec.Outcome, err error) { answers <- fmt.Sprint(o, err) })
 			})
 		}
 		b.sleep(time.Minute)
 		return "", errors.New("the process lives on")
 	},
-	// first waits for one of two that others called, after the second of them.
+	// first waits for the second of two executions that others called, and then for either.
 	"first": func(b *simBody, arg string) (string, error) {
 		handles := strings.Fields(arg)
-		if _, err := b.selects(-1, handles[1]); err != nil {
+		if _, err := b.waitAny(-1, handles[1]); err != nil {
 			return "", err
 		}
-		out, err := b.selects(time.Second, handles...)
+		out, err := b.waitAny(time.Second, handles...)
 		if err != nil {
 			return "", err
 		}
-		_, err = b.selects(-1, "Rnone:1:1", handles[0], handles[1])
+		_, err = b.waitAny(-1, "Rnone:1:1", handles[0], handles[1])
 		return fmt.Sprint(out.Winner, " ", err), nil
 	},
-	// waits is the time that a wait of the given time takes.
+	// waits returns how long a wait with the given timeout takes.
 	"waits": func(b *simBody, arg string) (string, error) {
 		h, err := b.submit("work", "1h")
 		if err != nil {
@@ -108,23 +108,22 @@ var suspended = map[string]program{
 			return "", err
 		}
 		began := time.Now()
-		if out, err := b.selects(timeout, h); out != nil || err != nil {
+		if out, err := b.waitAny(timeout, h); out != nil || err != nil {
 			return "", fmt.Errorf("%v %w", out, err)
 		}
 		return time.Since(began).Round(time.Second / 2).String(), nil
 	},
 }
 
-// attempts are those of a root.
+// attempts returns the number of attempts of a root.
 func (c *simCluster) attempts(id state.ExecutionID) (n int) {
-	for range c.led().store.View().Attempts(id.StepID()) {
+	for range c.waitLeader().store.View().Attempts(id.StepID()) {
 		n++
 	}
 	return n
 }
 
-// A wait that finds nothing within its time gives the process up, and goes on when one of the
-// handles is final.
+// A wait that times out suspends the execution, which resumes when one of the handles is final.
 func TestSimSuspendingWaits(t *testing.T) {
 	inCluster(t, 1, 2, suspended, func(t *testing.T, c *simCluster) {
 		for arg, want := range map[string]struct {
@@ -135,7 +134,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 			"50ms 300ms":         {"300ms", 2},
 			"10s 300ms":          {"300ms", 1},
 			"10s 300ms 400ms":    {"300ms", 1},
-			"20ms 500ms 100ms":   {"", 2}, // what others called may still run
+			"20ms 500ms 100ms":   {"", 2}, // calls made by others may still be running
 			"30ms 30ms":          {"", 0},
 			"1ms 0s":             {"", 0},
 			"0s 1ms 1ms":         {"", 0},
@@ -152,7 +151,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 	})
 }
 
-// All waits of a suspended execution are answered, with nothing, before its process ends.
+// All waits of a suspended execution get an empty reply before its process ends.
 func TestSimSuspensionAnswersAllWaits(t *testing.T) {
 	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
 		c.answers = make(chan string, 4)
@@ -170,7 +169,7 @@ func TestSimSuspensionAnswersAllWaits(t *testing.T) {
 	})
 }
 
-// One slot is enough however many wait, because the suspended hold no process.
+// One slot is enough for any number of waiters, because suspended executions hold no process.
 func TestSimTheSuspendedHoldNoProcess(t *testing.T) {
 	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -190,15 +189,15 @@ func TestSimTheSuspendedHoldNoProcess(t *testing.T) {
 	})
 }
 
-// The next attempt starts when the process of the one before is gone, after the delay, whatever the
-// leaders do.
+// The next attempt starts once the previous attempt's process is gone and the delay has passed,
+// regardless of leader changes.
 func TestSimSuspensionThroughLeaders(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
 		began := c.clock()
 		id := c.trigger("dozes", "2s")
 		waits := c.trigger("frugal", "1s 8s")
 		time.Sleep(900 * time.Millisecond)
-		c.led().freeze()
+		c.waitLeader().freeze()
 		for range 2 {
 			time.Sleep(1500 * time.Millisecond)
 			c.eventually("somebody leads", 10*time.Second, func() bool { return c.leader() != nil })
@@ -228,8 +227,8 @@ func TestSimSuspensionThroughLeaders(t *testing.T) {
 	})
 }
 
-// Of several that are final the first wins, also where the agent was told of another only; and an
-// unknown one spoils all.
+// If several handles are final, the first wins, even if the agent was notified only of another. One
+// unknown handle fails the whole wait.
 func TestSimTheFirstOfTheFinalWins(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
 		var handles []string
@@ -244,7 +243,7 @@ func TestSimTheFirstOfTheFinalWins(t *testing.T) {
 	})
 }
 
-// The time of a wait goes on while the lead changes.
+// The timeout of a wait keeps running across leader changes.
 func TestSimTheTimeOfAWaitOutlivesLeaders(t *testing.T) {
 	inCluster(t, 3, 4, suspended, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -253,7 +252,7 @@ func TestSimTheTimeOfAWaitOutlivesLeaders(t *testing.T) {
 		}
 		for range 3 {
 			time.Sleep(1500 * time.Millisecond)
-			_ = c.led().host.TransferLeadership(t.Context())
+			_ = c.waitLeader().host.TransferLeadership(t.Context())
 		}
 		for _, id := range ids {
 			c.value(id, 30*time.Second, `"6s"`)
@@ -261,7 +260,8 @@ func TestSimTheTimeOfAWaitOutlivesLeaders(t *testing.T) {
 	})
 }
 
-// What becomes final between the end of a wait and the decision has the next attempt start at once.
+// If a handle becomes final between the timeout of a wait and the decision, the next attempt starts
+// immediately.
 func TestSimEndsThatRaceSuspensions(t *testing.T) {
 	inCluster(t, 1, 2, suspended, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -273,7 +273,7 @@ func TestSimEndsThatRaceSuspensions(t *testing.T) {
 				t.Errorf("%s ended as %+v", id, r)
 			}
 		}
-		view := c.led().store.View()
+		view := c.waitLeader().store.View()
 		for _, id := range ids {
 			for e := range view.RunExecutions(id.Run, 0) {
 				if len(scheduler.WaitsFor(view, e)) > 0 || e.Wait != state.WaitNone {

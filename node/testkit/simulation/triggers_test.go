@@ -20,10 +20,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSimTriggers lets rows and files arrive while nodes die, leaders change, clocks jump, the
-// folder goes away, the code changes and a workflow is renamed. Each gets exactly one run, as does
-// each new content of a file with the same size and time, and each successful run of a file exactly
-// one follower. Seeds as in TestSimNemesis.
+// TestSimTriggers adds rows and files while nodes die, leaders change, clocks jump, the directory
+// disappears, the code changes and a workflow is renamed. Each gets exactly one run, as does each
+// new content of a file with the same size and time, and each successful run of a file gets exactly
+// one follower. Seeds are chosen as in TestSimNemesis.
 func TestSimTriggers(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), uint64(3)
@@ -42,12 +42,12 @@ func TestSimTriggers(t *testing.T) {
 	}
 }
 
-// arrivals is the world that the triggers watch.
-type arrivals struct {
+// triggerWorld holds the files and rows that the triggers watch.
+type triggerWorld struct {
 	*nemesis
 	folder string
 	files  int
-	// name is what the workflow for files is called now. versions counts the contents of one file.
+	// name is the current name of the workflow for files. versions counts the contents of one file.
 	name     string
 	versions int
 	rows     atomic.Int64
@@ -56,7 +56,7 @@ type arrivals struct {
 func triggersRun(t *testing.T, seed uint64, dir string) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.short = seed%2 == 0, 3_000
-	w := &arrivals{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
+	w := &triggerWorld{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
 	w.must(os.Mkdir(w.folder, 0o700))
 	done := func(*simBody, string) (string, error) { return "done", nil }
 	c.programs = map[string]program{"row": w.row, "file": done, "renamed": done, "after": done}
@@ -72,7 +72,7 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 	for range 12 {
 		w.arrive()
 		w.fault()
-		w.rest(1500)
+		w.sleepUpTo(1500)
 		w.disturb()
 	}
 	w.heal()
@@ -89,29 +89,31 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, w.name) >= int64(w.files+w.versions)
 	})
 	w.quiesce()
-	time.Sleep(5 * time.Second) // for looks that would find something again
+	time.Sleep(5 * time.Second) // allow time for polls that would find duplicates
 	w.count()
 }
 
-func (w *arrivals) must(err error) {
+func (w *triggerWorld) must(err error) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *arrivals) workspace() string { return w.led().store.View().WorkspaceByName("p", "w").ID }
+func (w *triggerWorld) workspace() string {
+	return w.waitLeader().store.View().WorkspaceByName("p", "w").ID
+}
 
-func (w *arrivals) started(at *simNode, target string) int64 {
+func (w *triggerWorld) started(at *simNode, target string) int64 {
 	v := at.store.View()
 	return v.Trigger(v.WorkspaceByName("p", "w").ID, "m/"+target).Started
 }
 
-// deploy registers the workflows, with the triggers that look or without.
-func (w *arrivals) deploy(looking bool) {
+// deploy registers the workflows, with or without the polling triggers.
+func (w *triggerWorld) deploy(polling bool) {
 	m := scheduler.ModuleManifest{Module: "m"}
 	for _, name := range []string{"after", "file", "renamed", "row"} {
-		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, looking, w.name)}
-		if looking && (name == "row" || name == w.name) || name == "after" {
+		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, polling, w.name)}
+		if polling && (name == "row" || name == w.name) || name == "after" {
 			flow.Trigger = w.sources[name]
 		}
 		m.Workflows = append(m.Workflows, flow)
@@ -119,8 +121,8 @@ func (w *arrivals) deploy(looking bool) {
 	w.ask(&scheduler.RegisterManifests{Workspace: w.workspace(), Modules: []scheduler.ModuleManifest{m}})
 }
 
-// arrive adds some files and rows. Now and then there are more rows than one request takes.
-func (w *arrivals) arrive() {
+// arrive adds some files and rows. Occasionally there are more rows than fit in one request.
+func (w *triggerWorld) arrive() {
 	for range w.rng.IntN(4) {
 		w.must(os.WriteFile(filepath.Join(w.folder, strconv.Itoa(w.files)), nil, 0o600))
 		w.files++
@@ -133,7 +135,7 @@ func (w *arrivals) arrive() {
 }
 
 // replace gives a file other content of the same size and time, once its current content has a run.
-func (w *arrivals) replace() {
+func (w *triggerWorld) replace() {
 	l, runs := w.leader(), 0
 	if l == nil {
 		return
@@ -155,8 +157,8 @@ func (w *arrivals) replace() {
 	w.versions++
 }
 
-// disturb does one of the things that concern triggers alone.
-func (w *arrivals) disturb() {
+// disturb injects one of the faults that affect only triggers.
+func (w *triggerWorld) disturb() {
 	switch w.rng.IntN(8) {
 	case 0:
 		skew := time.Duration(w.rng.IntN(3)-1) * time.Hour
@@ -168,16 +170,16 @@ func (w *arrivals) disturb() {
 		if w.rng.IntN(2) == 0 {
 			w.must(os.Mkdir(w.folder, 0o700))
 		}
-		w.rest(5000)
+		w.sleepUpTo(5000)
 		w.must(errors.Join(os.RemoveAll(w.folder), os.Rename(w.folder+".away", w.folder)))
 	case 3:
 		w.deploy(false)
-		w.rest(500)
+		w.sleepUpTo(500)
 		w.deploy(true)
 	case 4:
 		workspace := w.workspace()
 		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row"})
-		w.rest(500)
+		w.sleepUpTo(500)
 		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
 	case 5:
 		w.name = map[string]string{"file": "renamed", "renamed": "file"}[w.name]
@@ -185,34 +187,34 @@ func (w *arrivals) disturb() {
 	}
 }
 
-// row is the workflow, and the function that returns the rows after the last one that it knows. It
-// is slow, so that faults meet it.
-func (w *arrivals) row(b *simBody, _ string) (string, error) {
+// row is both the workflow and the poll function, which returns the rows after its cursor. It is
+// slow, so that faults overlap with it.
+func (w *triggerWorld) row(b *simBody, _ string) (string, error) {
 	if !b.job.Look {
 		return "done", nil
 	}
 	var last int64
 	_ = json.Unmarshal(b.job.Checkpoints["state"].Value, &last) // none at first
-	rows, luck := w.rows.Load(), newProgramRand(b.job.ExecutionID)
+	rows, rng := w.rows.Load(), newProgramRand(b.job.ExecutionID)
 	for id := last; id < rows; id++ {
 		if _, err := b.submitWith(withOptions(nil), "row", fmt.Sprint(id, strings.Repeat(" ", 3000))); err != nil {
 			return "", err
 		}
 	}
 	if rows > last {
-		b.say(func() {
+		b.send(func() {
 			b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{"state": pyexec.Inline(fmt.Append(nil, rows))}}, func() {})
 		})
 	}
-	if b.sleep(time.Duration(luck.IntN(1500)) * time.Millisecond); luck.IntN(6) == 0 {
+	if b.sleep(time.Duration(rng.IntN(1500)) * time.Millisecond); rng.IntN(6) == 0 {
 		return "", errors.New("the database is away")
 	}
 	return "", nil
 }
 
-// count compares the runs with what has arrived.
-func (w *arrivals) count() {
-	v, runs := w.led().store.View(), map[string]int{}
+// count compares the runs with the files and rows that were added.
+func (w *triggerWorld) count() {
+	v, runs := w.waitLeader().store.View(), map[string]int{}
 	for run := range v.RunsByWorkspace(w.workspace(), 0, "") {
 		var argument string
 		w.must(json.Unmarshal(v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments[0].Data, &argument))

@@ -58,13 +58,13 @@ func webhooksRun(t *testing.T, seed uint64) {
 	w := &webhookSenders{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, acks: map[string][]string{}}
 	defer c.stop()
 	c.grow(3)
-	workspace := w.led().store.View().WorkspaceByName("p", "w").ID
+	workspace := w.waitLeader().store.View().WorkspaceByName("p", "w").ID
 	w.ask(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
 	var hooks []*state.Webhook
 	for _, perMinute := range []int{6000, 8} {
 		name := fmt.Sprint("h", perMinute)
 		w.ask(&scheduler.AddWebhook{Workspace: workspace, Name: name, Sealed: []byte("secret"), Terms: state.WebhookTerms{Module: "m", Target: "hook", PerMinute: perMinute}})
-		hooks = append(hooks, w.led().store.View().Webhook(workspace, name))
+		hooks = append(hooks, w.waitLeader().store.View().Webhook(workspace, name))
 	}
 
 	var sent []delivery
@@ -78,14 +78,14 @@ func webhooksRun(t *testing.T, seed uint64) {
 		}
 		w.send(sent[w.rng.IntN(len(sent))])
 		w.send(delivery{hooks[0], "", fmt.Sprintf(`"no id/%d"`, round)})
-		w.rest(20)
+		w.sleepUpTo(20)
 		w.fault()
-		w.rest(1500)
+		w.sleepUpTo(1500)
 		if w.rng.IntN(6) == 0 {
 			for _, paused := range []bool{true, false} {
 				w.ask(&scheduler.ChangeWebhook{Workspace: workspace, Name: hooks[0].Name, Paused: &paused})
 				w.send(sent[len(sent)-2])
-				w.rest(300)
+				w.sleepUpTo(300)
 			}
 		}
 	}
@@ -99,9 +99,8 @@ func webhooksRun(t *testing.T, seed uint64) {
 	w.checkRuns(workspace, sent)
 }
 
-// send delivers once in the background. Like the node that receives a request, it asks again under
-// the same request id if the leader does not answer. It gives up soon, and does not retry a
-// refusal.
+// send delivers once in the background. Like the node that receives a request, it retries with the
+// same request id if the leader does not reply. It gives up soon, and does not retry a refusal.
 func (w *webhookSenders) send(d delivery) {
 	rng := rand.New(rand.NewPCG(w.rng.Uint64(), 0))
 	w.sending.Go(func() {
@@ -132,7 +131,7 @@ func (w *webhookSenders) send(d delivery) {
 }
 
 func (w *webhookSenders) checkRuns(workspace string, sent []delivery) {
-	v, runs := w.led().store.View(), map[string]string{}
+	v, runs := w.waitLeader().store.View(), map[string]string{}
 	for run := range v.RunsByWorkspace(workspace, 0, "") {
 		name := string(v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments[0].Data)
 		if runs[name] != "" {

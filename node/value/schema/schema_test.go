@@ -99,13 +99,13 @@ func TestWhatCannotBeChecked(t *testing.T) {
 	}
 }
 
-func TestACheckEndsInTime(t *testing.T) { // alone: it looks at what else is being checked
+func TestACheckEndsInTime(t *testing.T) { // not parallel: it observes other running checks
 	for _, c := range []struct{ dialect, keyword, leaf string }{
 		{"https://json-schema.org/draft/2020-12/schema", "anyOf", `{"type":"string"}`},
 		{"http://json-schema.org/draft-07/schema", "allOf", `{}`},
 	} {
 		var defs strings.Builder
-		for i := range 60 { // each is checked twice as often as the one before
+		for i := range 60 { // each is checked twice as often as the previous one
 			fmt.Fprintf(&defs, `"d%d":{"%s":[{"$ref":"#/definitions/d%d"},{"$ref":"#/definitions/d%d"}]},`, i, c.keyword, i+1, i+1)
 		}
 		schema := fmt.Sprintf(`{"$schema":"%s","$ref":"#/definitions/d0","definitions":{%s"d60":%s}}`, c.dialect, defs.String(), c.leaf)
@@ -124,7 +124,7 @@ func TestACheckEndsInTime(t *testing.T) { // alone: it looks at what else is bei
 	}
 }
 
-func TestPatternsAreRefusedBeforeTheyTakeLong(t *testing.T) { // alone: it looks at what else is being checked
+func TestPatternsAreRefusedBeforeTheyTakeLong(t *testing.T) { // not parallel: it observes other running checks
 	long, _ := json.Marshal(strings.Repeat("a", 900_000))
 	slow, err := parseObject(`{"type":"string","pattern":"((a{1,30}){1,30})$b"}`)
 	if err != nil {
@@ -145,7 +145,8 @@ func TestPatternsAreRefusedBeforeTheyTakeLong(t *testing.T) { // alone: it looks
 	}
 }
 
-// What pydantic 2.12 writes for a Decimal, with a number of digits, and a rule for passwords.
+// The patterns are those that pydantic 2.12 writes for a Decimal, with and without a number of
+// digits, and a password rule.
 func TestPatternsThatLookAround(t *testing.T) {
 	const (
 		decimal  = `^(?!^[-+.]*$)[+-]?0*\d*\.?\d*$`
@@ -174,7 +175,7 @@ func TestPatternsThatLookAround(t *testing.T) {
 	}
 }
 
-func TestABusyCheckerRefusesNoAnswer(t *testing.T) { // alone: it takes all places
+func TestABusyCheckerRefusesNoAnswer(t *testing.T) { // not parallel: it takes all slots
 	for range cap(checkSlots) {
 		checkSlots <- struct{}{}
 	}

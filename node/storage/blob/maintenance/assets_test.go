@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// asset stores a list and files, and gives the row of the asset.
-func (h *holding) asset(id string, files ...string) *state.Asset {
+// asset stores a list and its files, and returns the row of the asset.
+func (h *gcFixture) asset(id string, files ...string) *state.Asset {
 	h.t.Helper()
 	l := asset.List{Name: &id, Entries: map[string]asset.Entry{}}
 	for _, f := range files {
@@ -29,11 +29,11 @@ func (h *holding) asset(id string, files ...string) *state.Asset {
 	return &state.Asset{ID: id, Count: len(files), BlobKey: key}
 }
 
-// The files of an asset stay for as long as it has a row; that goes when nothing else names its
-// list.
+// The files of an asset are kept as long as it has a row. The row is deleted when nothing else
+// references the asset's list.
 func TestFilesOfAssetsStayWithTheirRow(t *testing.T) {
 	t.Parallel()
-	h, c := newHolding(t)
+	h, c := newGCFixture(t)
 	made, read, given, packed, logged, unused := h.asset("made", "m1", "m2"), h.asset("read", "r1", "m1"), h.asset("given", "g1", "g2"),
 		h.asset("packed", "p1", "p2"), h.asset("logged", "l1", "l2"), h.asset("unused", "u1", "m2")
 	only := h.asset("only", "o1")
@@ -73,7 +73,7 @@ func TestFilesOfAssetsStayWithTheirRow(t *testing.T) {
 }
 
 // delete removes rows.
-func (h *holding) delete(rows ...state.Row) {
+func (h *gcFixture) delete(rows ...state.Row) {
 	h.t.Helper()
 	h.change(func(tx *state.Tx) {
 		for _, r := range rows {
@@ -82,10 +82,10 @@ func (h *holding) delete(rows ...state.Row) {
 	})
 }
 
-// Nothing is forgotten that was used within some minutes before the state was read.
+// An asset that was used within a few minutes before the state was read is not deleted.
 func TestForgettingLeavesTimeForUse(t *testing.T) {
 	t.Parallel()
-	h, c := newHolding(t)
+	h, c := newGCFixture(t)
 	h.row(h.asset("unused", "u1", "u2"))
 	var asked []*scheduler.ForgetAssets
 	c.forget = func(_ context.Context, r *scheduler.ForgetAssets) error { asked = append(asked, r); return nil }

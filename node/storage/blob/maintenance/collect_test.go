@@ -15,23 +15,23 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// holding is a mesh of blob directories with one state, which replicas may not have seen yet.
-type holding struct {
+// gcFixture is a mesh of blob directories with one state, behind which replicas may lag.
+type gcFixture struct {
 	t      *testing.T
 	store  *state.Store
 	locals map[string]*blob.Local
-	seen   map[string]*state.Store // replicas, where they are not the store
+	seen   map[string]*state.Store // replicas that differ from store
 	logs   []string
 	away   error
 	lists  map[string]asset.List // of assets
-	// forgotten are the assets that were to lose their rows.
+	// forgotten lists the assets whose rows were to be deleted.
 	forgotten []string
-	// listed is called after all leases were looked at.
+	// listed is called after all leases have been checked.
 	listed func()
 }
 
-func newHolding(t *testing.T) (*holding, *collector) {
-	h := &holding{t: t, store: state.New(), locals: map[string]*blob.Local{}, seen: map[string]*state.Store{}, listed: func() {}}
+func newGCFixture(t *testing.T) (*gcFixture, *collector) {
+	h := &gcFixture{t: t, store: state.New(), locals: map[string]*blob.Local{}, seen: map[string]*state.Store{}, listed: func() {}}
 	for _, node := range []string{"a", "b"} {
 		local, err := blob.Open(t.TempDir(), nil)
 		if err != nil {
@@ -55,7 +55,7 @@ func newHolding(t *testing.T) (*holding, *collector) {
 	}
 }
 
-func (h *holding) list(_ context.Context, key string) (asset.List, error) {
+func (h *gcFixture) list(_ context.Context, key string) (asset.List, error) {
 	list, ok := h.lists[key]
 	if !ok {
 		return list, errors.New("no such list")
@@ -63,13 +63,13 @@ func (h *holding) list(_ context.Context, key string) (asset.List, error) {
 	return list, nil
 }
 
-func (h *holding) unleased(_ context.Context, node string) ([]string, error) {
+func (h *gcFixture) unleased(_ context.Context, node string) ([]string, error) {
 	return unleased(h.locals[node])
 }
 
-func (h *holding) logged(context.Context, string) ([]string, error) { return h.logs, nil }
+func (h *gcFixture) logged(context.Context, string) ([]string, error) { return h.logs, nil }
 
-func (h *holding) collect(ctx context.Context, node string, c Collection) (int, error) {
+func (h *gcFixture) collect(ctx context.Context, node string, c Collection) (int, error) {
 	store := h.store
 	if h.seen[node] != nil {
 		store = h.seen[node]
@@ -77,10 +77,10 @@ func (h *holding) collect(ctx context.Context, node string, c Collection) (int, 
 	return remove(ctx, h.locals[node], store, c)
 }
 
-func (h *holding) key(text string) string { return blob.KeyOf([]byte(text)) }
+func (h *gcFixture) key(text string) string { return blob.KeyOf([]byte(text)) }
 
-// put stores a text on both nodes.
-func (h *holding) put(text string) string {
+// put stores a string on both nodes.
+func (h *gcFixture) put(text string) string {
 	h.t.Helper()
 	for _, local := range h.locals {
 		if _, _, err := local.Put(h.t.Context(), bytes.NewReader([]byte(text))); err != nil {
@@ -90,13 +90,13 @@ func (h *holding) put(text string) string {
 	return h.key(text)
 }
 
-func (h *holding) age() {
+func (h *gcFixture) age() {
 	for _, local := range h.locals {
 		local.Age(blob.Lease)
 	}
 }
 
-func (h *holding) row(rows ...state.Row) {
+func (h *gcFixture) row(rows ...state.Row) {
 	h.t.Helper()
 	h.change(func(tx *state.Tx) {
 		for _, r := range rows {
@@ -106,7 +106,7 @@ func (h *holding) row(rows ...state.Row) {
 }
 
 // change commits an entry.
-func (h *holding) change(do func(tx *state.Tx)) {
+func (h *gcFixture) change(do func(tx *state.Tx)) {
 	h.t.Helper()
 	scratch := h.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
@@ -124,7 +124,7 @@ func (h *holding) change(do func(tx *state.Tx)) {
 	}
 }
 
-func (h *holding) has(text string) string {
+func (h *gcFixture) has(text string) string {
 	var on []string
 	for _, node := range []string{"a", "b"} {
 		if has, _ := h.locals[node].Has(h.t.Context(), h.key(text)); has {
@@ -136,7 +136,7 @@ func (h *holding) has(text string) string {
 
 func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
 	t.Parallel()
-	h, c := newHolding(t)
+	h, c := newGCFixture(t)
 	used := []string{"argument", "result", "fragment", "pack", "refs", "of a packed run", "items of a stream", "refs of items", "of an item", "of a log line"}
 	for _, text := range append(used, "nobody's") {
 		h.put(text)
@@ -179,14 +179,14 @@ func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
 	}
 }
 
-// A writer finds an old blob, writes it anew, which changes nothing, and then proposes a row that
-// names it: it stays, also where the holders said just before that its lease was over.
+// A writer rewrites an old blob, which changes nothing, and then proposes a row that references it.
+// The blob is kept, even if the holders have just reported that its lease had expired.
 func TestWhatIsWrittenAgainMeanwhileStays(t *testing.T) {
 	t.Parallel()
-	h, c := newHolding(t)
+	h, c := newGCFixture(t)
 	h.put("old")
 	h.age()
-	h.listed = func() { h.put("old") } // and its row comes after the state was read
+	h.listed = func() { h.put("old") } // its row is committed after the state was read
 	if n, err := c.round(t.Context()); n != 0 || err != nil {
 		t.Errorf("%d removed: %v", n, err)
 	}
@@ -195,10 +195,10 @@ func TestWhatIsWrittenAgainMeanwhileStays(t *testing.T) {
 	}
 }
 
-// A holder that lags removes nothing before it has seen all that the leader had.
+// A lagging holder removes nothing until it has caught up with the leader's state.
 func TestAHolderWaitsForTheState(t *testing.T) {
 	t.Parallel()
-	h, c := newHolding(t)
+	h, c := newGCFixture(t)
 	h.put("nobody's")
 	h.age()
 	h.row(&state.Setting{Name: "voters", Value: 3})

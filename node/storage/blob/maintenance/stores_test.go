@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 )
 
-// fakeHolders have blobs of which all are unleased, unless a node refuses.
+// fakeHolders reports all blobs of its nodes as unleased, unless a node refuses.
 type fakeHolders struct {
 	nodes   map[string][]string
 	err     error
@@ -40,7 +40,7 @@ func (f *fakeHolders) collect(_ context.Context, node string, c Collection) (int
 	return len(c.Keys), nil
 }
 
-// Nodes drop what is named and in the store, and nothing else.
+// Nodes drop only blobs that are referenced and in the store.
 func TestNodesDropWhatTheStoreHas(t *testing.T) {
 	store := s3test.New(t)
 	content, named := map[string]string{}, map[string]bool{}
@@ -77,8 +77,8 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 		t.Error(got)
 	}
 
-	// It has gone from the bucket behind the keeper's back: nothing is dropped, and the next round
-	// brings it back.
+	// The blob is deleted from the bucket externally. Nothing is dropped, and the next round
+	// uploads it again.
 	if _, err := store.DeleteObject("bucket", "C/"+objectKey(stored)); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 	}
 }
 
-// What only another store has comes into the first one, whole or not at all.
+// A blob that only another store has is copied to the first store, completely or not at all.
 func TestStoresAreReadInOrder(t *testing.T) {
 	store := s3test.New(t)
 	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
@@ -153,7 +153,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	_ = r.Close()
 }
 
-// Blobs of any size come into a bucket and back as they were, whether their size is known or not.
+// Blobs of any size survive a round trip through a bucket, whether or not their size is known.
 func TestBucketsHoldAnySize(t *testing.T) {
 	s3test.New(t)
 	for _, size := range []int{0, 1, 4096, 5<<20 + 1, 65 << 20} {
@@ -188,8 +188,8 @@ func TestBucketsHoldAnySize(t *testing.T) {
 	}
 }
 
-// All requests for a place share one client, and so its connections. A node that comes to belong to
-// another mesh gets another one.
+// All requests for a location share one client, and therefore its connections. A node that joins
+// another mesh gets a new client.
 func TestAPlaceIsOpenedOnce(t *testing.T) {
 	s3test.New(t)
 	cluster := "C"

@@ -18,8 +18,8 @@ func part(place string) *bucketPart {
 	return &bucketPart{location: place, cluster: func() string { return "C" }}
 }
 
-// What is named comes into the archive once; what is not goes when it is old; what is of others
-// stays.
+// Referenced blobs are archived once. Unreferenced blobs are removed when they are old. Foreign
+// objects are left alone.
 func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	store := s3test.New(t)
 	content, named := map[string]string{}, map[string]bool{}
@@ -59,17 +59,17 @@ func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	gone := blob.KeyOf([]byte("two"))
 	delete(named, gone)
 	a.known = nil
-	round(0, 0) // not named, and young
+	round(0, 0) // unreferenced, but recent
 	a.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
 	a.known, whole = nil, false
-	round(0, 0) // the logs of a node may name it
+	round(0, 0) // the logs of a node may reference it
 	a.known, whole = nil, true
 	round(0, 1)
 	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(gone)) {
 		t.Errorf("%q", got)
 	}
 	named[gone] = true
-	round(1, 0) // it is named again
+	round(1, 0) // it is referenced again
 	for key, text := range content {
 		r, err := a.bucket.get(t.Context(), key)
 		if err != nil {
