@@ -47,9 +47,7 @@ class ExecutionError(Exception):
 
 
 class ExecutionTerminated(Exception):
-    """The execution that was waited for ended without a value and without an
-    exception of its own.
-    """
+    """The awaited execution ended without a value or an exception of its own."""
 
 
 class ExecutionCancelled(ExecutionTerminated):
@@ -74,8 +72,9 @@ class ExecutionAbandoned(ExecutionTerminated):
 
 
 class ExecutionCrashed(ExecutionTerminated):
-    """The process of the execution ended before its function did, for example because it has used
-    more memory than it may.
+    """The execution's process died before its function returned.
+
+    A common cause is exceeding the memory limit.
     """
 
     def __init__(self, message: str = "the process of the execution has crashed") -> None:

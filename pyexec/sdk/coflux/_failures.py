@@ -1,6 +1,4 @@
-"""Transfers exceptions, with their state, from the process that raised them to the
-one that waits.
-"""
+"""Transfers exceptions, with their state, between executions."""
 
 from __future__ import annotations
 
@@ -113,9 +111,7 @@ def _has_reducer(kind: Any) -> bool:
 
 
 def is_native(kind: type) -> bool:
-    """Reports whether only native code can instantiate the class, like pydantic's
-    ValidationError.
-    """
+    """Reports whether only native code can create instances, as in pydantic's errors."""
     maker = getattr(kind.__new__, "__self__", None)
     return maker is not None and maker.__module__ != "builtins" and _has_reducer(kind)
 
@@ -128,9 +124,7 @@ def text(exc: BaseException) -> str:
 
 
 def pack(exc: BaseException) -> str:
-    """Encodes the arguments and attributes of an exception, as far as they are
-    picklable and fit.
-    """
+    """Encodes those arguments and attributes of an exception that are picklable and fit."""
     if is_native(type(exc)):
         return _encode(((_Shortened(exc),), {}))
     arguments, attributes = parts(exc)

@@ -44,8 +44,9 @@ class File(_Path):
 
     @property
     def origin(self) -> pathlib.Path | str | None:
-        """Where `new_files` has found the file: a `Path`, or a string such as "s3://bucket/a.csv".
-        None for a file from anywhere else.
+        """Where `new_files` found the file, or None for a file from anywhere else.
+
+        It is a `Path`, or a string such as "s3://bucket/a.csv".
         """
         return (
             _Path(self._origin) if self._origin and self._origin.startswith("/") else self._origin
@@ -184,9 +185,7 @@ def fields_of(kind: type) -> dict[str, Any]:
 
 
 def _hints(kind: type) -> dict[str, Any]:
-    """Returns the field annotations of a TypedDict, NamedTuple or dataclass, and {} for other
-    classes.
-    """
+    """Returns the field annotations of a TypedDict, NamedTuple or dataclass, or {}."""
     if not any(
         hasattr(kind, mark) for mark in ("__required_keys__", "_fields", "__dataclass_fields__")
     ):

@@ -1,6 +1,4 @@
-"""Generic classes without the typing module, whose import would cost every process some
-milliseconds.
-"""
+"""Generic classes without the typing module, which is slow to import."""
 
 from __future__ import annotations
 

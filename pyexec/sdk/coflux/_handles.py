@@ -271,9 +271,7 @@ def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
 
 
 def retype(fn: Any, arguments: list[Any]) -> list[Any]:
-    """Restores the type arguments of Input handles from the annotations: the wire
-    format has none.
-    """
+    """Restores the type arguments of Input handles, which the wire format omits."""
     if any(type(argument) is Input for argument in arguments):
         from coflux._signatures import _annotations
 

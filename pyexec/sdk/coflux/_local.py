@@ -59,9 +59,7 @@ class LocalExecution(Execution[T_co]):
             pass  # it was cancelled meanwhile
 
     def begin(self) -> None:
-        """Starts the call in its own thread if it is still queued: the pool may be full of its
-        waiters.
-        """
+        """Gives a queued call its own thread: the pool may be full of its waiters."""
         if not self._started.locked():
             threading.Thread(target=self._run, daemon=True).start()
 

@@ -268,9 +268,7 @@ class Target(Generic[P, T, C]):
     def _map_locally(
         self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool
     ) -> Iterator[T]:
-        """Runs map() outside of a run, in the caller's thread for debuggers and thread-bound
-        connections.
-        """
+        """Runs map() in the caller's thread, for debuggers and thread-bound connections."""
         for args in calls:
             try:
                 yield self._call_locally(args, {})
@@ -563,9 +561,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
 
 
 def _is_unpicklable_iterator(value: Any) -> bool:
-    """Reports whether an iterator, such as a csv reader, is unpicklable and so should
-    be streamed.
-    """
+    """Reports whether an iterator, such as a csv reader, must be streamed, not pickled."""
     # sqlite3 cursors are also bound to their thread.
     if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(
         value, "fileno"

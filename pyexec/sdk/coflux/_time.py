@@ -20,8 +20,9 @@ SUSPEND_THRESHOLD = 10.0
 
 
 def now() -> datetime:
-    """Returns the current time in UTC. When a durable run resumes, each call returns the same time
-    again.
+    """Returns the current time in UTC.
+
+    When a durable run resumes, each call returns the same time again.
     """
     history = _history("now()")
     microseconds = time.time_ns() // 1000 if history is None else history.now()

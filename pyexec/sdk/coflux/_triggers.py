@@ -247,9 +247,7 @@ def trigger(
 
 
 def expects(on: object) -> bool:
-    """Reports whether a trigger has expect=, which uses the time zone and the calendar of its
-    workflow.
-    """
+    """Reports whether a trigger has expect=, which uses its workflow's calendar options."""
     return isinstance(on, Source) and bool(on.settings.get("expect"))
 
 

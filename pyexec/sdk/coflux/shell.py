@@ -82,8 +82,9 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
 
 @workflow
 def whoami() -> str:
-    """Returns the name of the user that commands run as. 'coflux schedules import crontab' calls
-    it.
+    """Returns the name of the user that commands run as.
+
+    'coflux schedules import crontab' calls it.
     """
     return pwd.getpwuid(os.getuid()).pw_name
 

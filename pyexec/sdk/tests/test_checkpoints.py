@@ -57,7 +57,7 @@ class CheckpointTest(EngineTest):
         self.assertFalse(page.is_set())
 
     def test_after_the_result(self):
-        self.context.over = True
+        self.context.finished = True
         for use in (page.get, page.is_set, page.reset, lambda: page.set(1), cf.flush):
             with self.assertRaisesRegex(RuntimeError, "has its result"):
                 use()

@@ -114,7 +114,7 @@ class Mesh:
             self.changed.notify_all()
             over = {}
             self.changed.wait_for(
-                lambda: over.update(self.over(body["runIds"])) or over, body["timeoutMs"] / 1000
+                lambda: over.update(self.finished(body["runIds"])) or over, body["timeoutMs"] / 1000
             )
         standing = {"status": "running", "result": None, "reasons": ["no node serves m/slow"]}
         return 200, {
@@ -122,7 +122,7 @@ class Mesh:
             or {run: {**standing, "executionId": f"{run}:1:1"} for run in body["runIds"]}
         }
 
-    def over(self, ids):
+    def finished(self, ids):
         for run, body in self.runs.values():
             if run not in ids or body["target"] == "slow" and run not in self.released:
                 continue
@@ -221,7 +221,7 @@ class ClientTest(unittest.TestCase):
         return mesh, cf.Client(mesh.nodes[0].address, **options)
 
     def test_streams(self):
-        """What a workflow has handed over, or still hands over, can be read here."""
+        """A client can read a stream, whether it has ended or not."""
         _, client = self.mesh()
         stream = client.submit("m/echo", [cf.Stream("complete_0")]).result()[0]
         self.assertEqual(list(stream), list(range(10)))

@@ -32,7 +32,7 @@ class PreviewTest(unittest.TestCase):
                 (_dataframe_preview.MAX_ROWS, 1200, 3),
             )
             self.assertEqual(_codec.deserialize(wire)["sales"].shape, (1200, 3))
-            # An argument, which nobody looks at.
+            # Arguments get no preview.
             self.assertNotIn("table", _codec.serialize(frame, directory, keyed=True)["value"])
 
     def test_a_meaningful_index_is_shown(self):

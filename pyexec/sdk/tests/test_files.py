@@ -1,4 +1,4 @@
-"""File: a path that travels with its content."""
+"""File: a path that is transferred with its content."""
 
 import dataclasses
 import importlib.util

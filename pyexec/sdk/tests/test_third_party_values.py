@@ -183,7 +183,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_keys_of_dataframes(self):
-        """A table that has travelled has the key that it had."""
+        """A DataFrame keeps its key after a round trip."""
         table = pandas.DataFrame({"a": [3, 1, 2], "b": ["x", None, "z"], "c": [[1], "x", 2.5]})
         for value in (
             table,

@@ -41,7 +41,7 @@ class Client:
     workspace: the name of the workspace. The first submission creates it if there is none.
     project: the id of the project.
     token: the authentication token.
-    patience: the timeout, in seconds, for retrying to reach a node, or a mesh with a majority.
+    patience: the timeout, in seconds, for reaching a node or a mesh with a majority.
     """
 
     def __init__(

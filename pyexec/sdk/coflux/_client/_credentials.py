@@ -71,9 +71,7 @@ def workspace_of(found: Mapping[str, Any], token: str | None) -> str:
 
 
 def mesh_of(token: str) -> bytes:
-    """Returns the prefix of the SHA-256 of the mesh's CA certificate, or b"" if the
-    token has none.
-    """
+    """Returns the CA fingerprint (a SHA-256 prefix) in a token, or b"" if it has none."""
     try:
         raw = base64.urlsafe_b64decode(token[len(PREFIX) :])
     except ValueError:

@@ -143,8 +143,9 @@ class Run(concurrent.futures.Future[T]):
         return status
 
     def logs(self) -> list[str]:
-        """Returns the lines that the run has printed and logged so far, oldest first, without those
-        of workflows that it called.
+        """Returns the lines that the run has printed and logged so far, oldest first.
+
+        Those of workflows that it called are not included.
         """
         lines: list[str] = []
         query = {"run": self.id}

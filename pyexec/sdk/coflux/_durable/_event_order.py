@@ -101,7 +101,7 @@ class Order:
         self._stall: asyncio.TimerHandle | None = None
         self._suspense: asyncio.TimerHandle | None = None
         self._diverged = False
-        self._ahead = 0.0  # seconds by which replayed timers have advanced the loop's clock
+        self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
 
     @contextmanager
@@ -209,8 +209,8 @@ class Order:
         else:
             event.variables.run(self.history.made, self.history.events.popleft())
         if event.handle is not None and (early := event.handle.when() - self.loop.time()) > 0:
-            self._ahead += early
-            self.loop.time = lambda: time.monotonic() + self._ahead  # type: ignore[method-assign]
+            self._clock_offset += early
+            self.loop.time = lambda: time.monotonic() + self._clock_offset  # type: ignore[method-assign]
         self._deliver(event)
 
     def _deliver(self, event: _Event) -> None:
@@ -262,9 +262,7 @@ class Order:
         return len(self._waits) > 1 or bool(self._waits and self._timers)
 
     def _key(self, event: _Event) -> str:
-        """Names an event by its handle or call site, and by its place among the
-        pending ones there.
-        """
+        """Names an event by its handle or call site, and its index among those pending."""
         return f"{event.name} {self._peers(event.kind, event.name or '').index(event)}"
 
     def _find(self, observation: Observation) -> _Event | None:

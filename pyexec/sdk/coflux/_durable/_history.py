@@ -41,8 +41,8 @@ _USE_SLEEP = (
 )
 
 _INFLATED = (
-    "A loop adds to the checkpoint {!r} and is replayed from its start, so the turns of earlier"
-    " attempts count twice. Use an ordinary variable: a replay fills it again."
+    "A loop adds to the checkpoint {!r} and is replayed from its start, so the iterations of"
+    " earlier attempts count twice. Use an ordinary variable: a replay fills it again."
 )
 
 # Whether the current call is for later items of a parallel map, whose timing is not replayed.
@@ -182,9 +182,7 @@ class History:
         return value
 
     def sleep(self, milliseconds: int, blocking: bool) -> Observation:
-        """Returns the observation whose value is the start of a sleep, in
-        microseconds since 1970.
-        """
+        """Returns the observation of a sleep's start time, in epoch microseconds."""
         with self._lock:
             key = str(milliseconds)
             if not self._recorded.get(("sleep", key)):
@@ -233,9 +231,7 @@ class History:
         return number
 
     def lost_variables(self) -> list[str]:
-        """Returns the variables that have collected the results of iterations which are now
-        skipped.
-        """
+        """Returns the variables that collected the results of now skipped iterations."""
         return [
             key.removeprefix("variable ")
             for kind, key in self._recorded
@@ -348,9 +344,7 @@ class History:
                     )
 
     def read(self, name: str) -> None:
-        """Records a read of a checkpoint, and complains if it uses a value that a replay
-        has inflated.
-        """
+        """Records a checkpoint read, and reports a value that a replay has inflated."""
         self.get_iterations().read(name)
         counted = self._recorded.get(("done", f"counter {name}"))
         if (
@@ -389,8 +383,7 @@ class History:
             self.flush({"take_back": names}, [{"kind": "redo"}])
 
     def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
-        """Reports whether a checkpoint is kept in memory only, because a write has put it back to
-        its start.
+        """Reports whether a write has reset the checkpoint, so it stays in memory only.
 
         A resumed function would then run its finished loop again. So the checkpoint is dropped with
         all that it has completed, and a replay goes through every iteration and finds its calls.

@@ -79,9 +79,7 @@ class Iterations:
         self._collectors: dict[object, list[Event]] = {}
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
-        """Records the call or prompt that is sent next, and returns the records to send
-        ahead of it.
-        """
+        """Records the next call or prompt, and returns the records to send before it."""
         frames, number = stack(), self._channel.next_request
         params["site"] = site = " ".join(map(line_of, frames[:3])) or "?"
         for frame in self._with_readers(frames):
@@ -110,9 +108,7 @@ class Iterations:
         return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
 
     def is_safe_to_replay(self) -> bool:
-        """Reports whether a replay would neither skip the rest of this iteration nor have other
-        values.
-        """
+        """Reports whether a replay would finish this iteration, with the same values."""
         frames = stack()
         tails = self._current_tails(self._with_readers(frames))
         return (
@@ -192,9 +188,7 @@ class Iterations:
         )
 
     def rewind(self, name: str) -> set[str]:
-        """Returns the checkpoints that belong to the iterations of one, which no longer completes
-        any.
-        """
+        """Forgets a steering checkpoint, and returns those set in its iterations."""
         self.last_iteration = LastIteration()
         self._tails.clear()
         return self._companions.pop(name, {name})
@@ -260,8 +254,9 @@ class Iterations:
         loops: list[tuple[FrameType, Block]],
         unchanged: Callable[[], bool],
     ) -> list[dict[str, Any]]:
-        """Completes the events of a block. loops are the certain ones around the write, the
-        innermost first.
+        """Completes the events of a block.
+
+        loops are the certain loops around the write, innermost first.
         """
         if not block.certain:
             events = self._take(frame, block)
@@ -287,9 +282,7 @@ class Iterations:
         return _complete_earlier_iterations(self._lines(frame), block, frame.f_lineno)
 
     def _note_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
-        """Records which checkpoints and variables belong to a block that a resumed
-        function skips.
-        """
+        """Records the checkpoints and variables of a block that is skipped on resume."""
         if not block.certain and block.loop:
             return []
         written = self.last_iteration.written_in(frame, block)
@@ -342,8 +335,9 @@ class Iterations:
         return _complete(events)
 
     def _note(self, event: Event, frames: list[FrameType]) -> bool | None:
-        """Returns whether the event's iteration is certainly complete, or None if no write precedes
-        it.
+        """Records an event, and returns whether its iteration is certainly complete.
+
+        Returns None if no write precedes the event.
         """
         with self._lock:
             everywhere = self._with_readers(frames)

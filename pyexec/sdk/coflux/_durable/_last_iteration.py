@@ -27,9 +27,7 @@ class LastIteration:
         self.taken_back: list[str] = []
 
     def write(self, name: str, frames: list[FrameType]) -> bool:
-        """Records a write, and reports whether the node has to remember the value that
-        it replaces.
-        """
+        """Records a write, and reports whether the node must keep the previous value."""
         self.advance(writing=True)
         lines = {id(frame): frame.f_lineno for frame in frames}
         repeated, self._written[name] = self._written.get(name) == lines, lines

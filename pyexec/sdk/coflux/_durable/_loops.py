@@ -48,8 +48,7 @@ def blocks(
     calls: frozenset[int],
     inherited: bool,
 ) -> tuple[list[Block], bool]:
-    """Returns what a write at a line completes, outermost first, and whether the line passes the
-    value on.
+    """Returns the blocks that a write completes, outermost first, and whether the value flows on.
 
     reads: the lines at which the checkpoint was read.
     own: those of them that did not leave the reading to the function that the line calls.
@@ -99,9 +98,7 @@ def blocks(
 
 @functools.cache
 def adds_in_a_loop(code: CodeType, line: int) -> bool:
-    """Reports whether a write adds to the value that it reads, once for each
-    iteration of a loop.
-    """
+    """Reports whether a write adds to the value that it reads, in each iteration."""
     tree = _parse(code.co_filename)
     around = (
         [
@@ -286,9 +283,7 @@ class _Flow:
         return None
 
     def _restarts(self, loop: ast.While, calls: frozenset[int]) -> bool:
-        """Reports whether a loop also has a position of its own, which the checkpoint does not
-        restore.
-        """
+        """Reports whether a loop has a position that the checkpoint does not restore."""
         counters, consumed = set(), set()
         for each in ast.walk(loop):
             if isinstance(each, ast.AugAssign):
@@ -320,9 +315,7 @@ class _Flow:
         )
 
     def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
-        """Reports whether the checkpoint reaches a call of a task in a loop, or a
-        loop inside it.
-        """
+        """Reports whether the checkpoint flows into a loop's task call or inner loop."""
         headers = [
             each.iter if isinstance(each, _FOR) else each.test
             for each in ast.walk(loop)
@@ -337,9 +330,7 @@ class _Flow:
         return any(self.depends(each) for each in [*headers, *made])
 
     def tests_last(self, loop: ast.stmt, write: int) -> bool:
-        """Reports whether a loop can end for a reason that its first test does not
-        see on resume.
-        """
+        """Reports whether a loop has an exit that its first test misses on resume."""
         if not isinstance(loop, _LOOPS):
             return False
         if any(
@@ -363,9 +354,7 @@ class _Flow:
     def carried(
         self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]
     ) -> dict[str, ast.expr]:
-        """Returns the variables, with their first values, that a loop may change for the code after
-        it.
-        """
+        """Returns the variables, with initial values, that a loop changes for later code."""
         if not isinstance(loop, _LOOPS):
             return {}
         inside, after = (
@@ -422,9 +411,7 @@ class _Flow:
     def _guards(
         self, loop: ast.stmt, exits: type[ast.stmt] | tuple[type[ast.stmt], ...]
     ) -> list[ast.If]:
-        """Returns the conditions in a loop that depend on the checkpoint and leave
-        the iteration.
-        """
+        """Returns the loop's conditions that depend on the checkpoint and exit early."""
         return [
             node
             for node in _own_statements(loop)

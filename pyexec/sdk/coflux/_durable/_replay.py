@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 _LOST_VARIABLE = (
-    "{} has resumed behind the turns of a loop that its checkpoint had completed, so the variable"
-    " {!r} lacks what those turns collected. Keep it in a checkpoint too, or remove the checkpoint:"
-    " a durable workflow finds its calls without one."
+    "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
+    " variable {!r} lacks what those iterations collected. Keep it in a checkpoint too, or remove"
+    " the checkpoint: a durable workflow finds its calls without one."
 )
 
 _watcher: Watcher | None = None

@@ -32,9 +32,7 @@ _claimed: set[int] = set()  # the slots of the maps of this execution
 
 
 class Sizes:
-    """The batch sizes of one map: (first step, size) pairs, then the step at which the last one
-    ends.
-    """
+    """One map's batch sizes: (first step, size) pairs, then the end of the last one."""
 
     def __init__(self) -> None:
         context = _context.current()
@@ -53,9 +51,7 @@ class Sizes:
         self.inherited = 0  # the steps for which an earlier attempt has chosen sizes
 
     def load(self, target: str, first: tuple[Any, ...]) -> None:
-        """Reads the sizes that earlier attempts have used, given the arguments of
-        the first call.
-        """
+        """Reads the sizes of earlier attempts, given the first call's arguments."""
         from zlib import crc32
 
         prefix = f"{crc32(ascii((target, _outline(first, 3))).encode()):x}."

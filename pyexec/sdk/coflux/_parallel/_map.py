@@ -482,9 +482,7 @@ class ParallelMap:
     def _report(
         self, batch: _Part, failures: dict[int, dict[str, Any]]
     ) -> dict[int, _failed_items.FailedItem]:
-        """Creates steps for the items that have failed permanently, and returns them
-        by position.
-        """
+        """Creates steps for permanently failed items, and returns them by position."""
         assert batch.handle is not None
         failed = {
             position: self._failed.submit(
@@ -497,9 +495,7 @@ class ParallelMap:
         return failed
 
     def _report_rest(self) -> None:
-        """Reports the failed items of the batches whose results are not read, because the map
-        raises.
-        """
+        """Reports the failed items of unread batches, before the map raises."""
         with self._lock:
             self._ended = True
         deadline = time.monotonic() + GRACE_PERIOD

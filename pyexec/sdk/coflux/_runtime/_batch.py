@@ -41,8 +41,7 @@ def run(
     items: Sequence[Any],
     settings: dict[str, Any],
 ) -> dict[str, object]:
-    """Runs the calls and returns a wire value with the results in order and the failures by
-    position.
+    """Runs the calls. Returns a wire value with the results, and the failures by position.
 
     Failures have the format of select outcomes. settings may contain:
 
@@ -175,9 +174,7 @@ class _Calls:
         }
 
     def _reset(self) -> None:
-        """Provides an empty working directory, unless the module chose one, and restores seeded
-        RNGs.
-        """
+        """Restores seeded RNGs, and an empty working directory unless the module chose one."""
         if _loader.directory():
             os.chdir(_loader.directory())
         elif self._clean is None or self._directory_stamp() != self._clean:
@@ -193,9 +190,7 @@ class _Calls:
             restore()
 
     def _directory_stamp(self) -> tuple[int, int] | None:
-        """Returns the working directory's inode and mtime, or None if the mtime is too recent to
-        trust.
-        """
+        """Returns the working directory's inode and mtime, or None if they are too recent."""
         try:
             found = os.stat(".")
         except OSError:  # it was removed

@@ -33,9 +33,7 @@ def load(recorder: Recorder) -> None:
 
 
 def _missing(recorder: Recorder) -> set[str]:
-    """Returns the unloaded user modules that functions import and that transitively
-    import coflux.
-    """
+    """Returns the unloaded user modules that functions import and that depend on coflux."""
     everywhere: dict[str, set[str]] = {}
     wanted: set[str] = set()
     for name, (_, package, number, _) in recorder.modules.items():

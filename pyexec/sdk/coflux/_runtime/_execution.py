@@ -68,7 +68,7 @@ class Context:
         self.execution_id = execution_id
         self.directory = directory  # for value files
         # The final message was sent. Later ones are ignored unless a stream is open.
-        self.over = False
+        self.finished = False
         self.writing = 0  # the number of streams being written
         self.positions = count()  # numbers the streams that it opens
         self.linger = 0.0  # seconds that the process may run after the final message
@@ -98,9 +98,7 @@ class Context:
         self._outcomes: dict[Key, dict[str, Any]] = {}
 
     def submit(self, params: dict[str, object]) -> Submission:
-        """Sends a submission without waiting for the reply; settle reads the replies that were not
-        needed.
-        """
+        """Sends a submission without waiting. settle() collects any unread replies."""
         number = self.start("submit_execution", params)
         submission = Submission(self, number)
         self._submissions[number] = submission
@@ -141,9 +139,7 @@ class Context:
     async def outcome(
         self, key: Key, timeout_ms: int | None, wait: Wait | None = None
     ) -> dict[str, Any] | None:
-        """Returns the outcome of a handle without blocking the event loop. wait orders it among
-        other events.
-        """
+        """Awaits the outcome of a handle. wait orders it among the loop's other events."""
         if wait is not None:
             if timeout_ms is not None:
                 # The loop may be waiting for other things too, so it suspends as a whole.
@@ -162,9 +158,7 @@ class Context:
         return None if found is None else self._remember([key], found)[1]
 
     def reply_future(self, number: int) -> Future[None]:
-        """Returns a future of the running loop that completes once finish(number)
-        would not block.
-        """
+        """Returns an asyncio future that completes once finish(number) would not block."""
         import asyncio
 
         loop = asyncio.get_running_loop()
@@ -273,10 +267,8 @@ class Context:
             _output.mark(messages)
 
     def is_connected(self) -> bool:
-        """Reports whether the channel is usable: not after the final message, nor in a forked
-        child.
-        """
-        return (not self.over or self.writing > 0) and self.channel.pid == os.getpid()
+        """Reports whether the channel is usable: not after the end, nor in a forked child."""
+        return (not self.finished or self.writing > 0) and self.channel.pid == os.getpid()
 
     def _shown(self, value: object) -> dict[str, object]:
         try:
@@ -321,9 +313,9 @@ class Context:
 
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
         """Sends the final message."""
-        if self.history is not None and not self.over:
+        if self.history is not None and not self.finished:
             self.history.end(method == "execution_error")
-        self.over, self.linger = True, linger
+        self.finished, self.linger = True, linger
         if self.failed_items:
             params["failed_items"] = self.failed_items
         self.notify(method, {**params, "linger_ms": int(linger * 1000)})

@@ -264,9 +264,7 @@ class _Server:
             os._exit(1)
 
     def _confine(self, request: dict[str, Any], ruleset: list[int]) -> None:
-        """Applies limits and Landlock rules, which the supervisor cannot do for another user's
-        process.
-        """
+        """Applies limits and Landlock rules, which the supervisor cannot do across users."""
         import resource
 
         from coflux import _limits

@@ -64,9 +64,7 @@ def install(context: Context | None) -> None:
 
 
 def _log_from_info(_: str, logging: Any) -> None:
-    """Lowers the default level from WARNING to INFO. It runs before user code, which can override
-    it.
-    """
+    """Lowers the default log level to INFO, before user code can set its own."""
     if logging.root.level == logging.WARNING:
         logging.root.setLevel(logging.INFO)
     logging.lastResort.setLevel(logging.INFO)  # used if there is no handler
@@ -85,9 +83,7 @@ def _reset_after_fork() -> None:
 
 
 def mark(messages: list[dict[str, Any]]) -> None:
-    """Writes log messages to the captured output in one write, so that processes do
-    not interleave.
-    """
+    """Writes log messages to the captured output in one write, to avoid interleaving."""
     lines = []
     for message in messages:
         message["process"] = os.getpid()
@@ -204,9 +200,7 @@ class Output(io.TextIOBase):
         return self._context is not None and self._context.is_connected()
 
     def _captured(self) -> bool:
-        """Reports whether the descriptor is still the engine's pipe: a child may have redirected
-        it.
-        """
+        """Reports whether the descriptor is still the engine's pipe, and not redirected."""
         try:
             return os.fstat(self._real.fileno()).st_ino == self._pipe
         except (OSError, ValueError):

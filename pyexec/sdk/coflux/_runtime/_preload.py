@@ -35,9 +35,7 @@ def _modules() -> None:
 
 
 def import_isolated(imports: Callable[[], T]) -> T:
-    """Runs imports so that user modules and standard modules of the same name do not shadow each
-    other.
-    """
+    """Runs imports so that user and standard modules of the same name stay separate."""
     own = [
         os.path.realpath(path)
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep)

@@ -68,9 +68,7 @@ class Process:
         return copy_context().run(call, *args)
 
     def reuse_reply(self, context: Context) -> dict[str, object]:
-        """Returns the result fields that offer the process for reuse, or logs why not and returns
-        {}.
-        """
+        """Returns the result fields that offer reuse, or logs why not and returns {}."""
         if context.has_failed:
             return {}
         reason = self._blocker(context)

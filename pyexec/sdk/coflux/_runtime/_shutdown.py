@@ -24,9 +24,7 @@ MIN_LINGER = 5.0
 
 
 def linger(params: dict[str, Any], began: float, target: Target[..., Any], value: object) -> float:
-    """Returns how many seconds threads and exit handlers may run after the function
-    has returned.
-    """
+    """Returns the seconds that threads and exit handlers get after the function returns."""
     if "recurrent" in target.options.flags and value is None:
         return MIN_LINGER  # the next recurrence waits for the exit
     seconds: float = params.get("linger_ms", 0) / 1000 if target.linger is None else target.linger

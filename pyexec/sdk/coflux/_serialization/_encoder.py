@@ -154,9 +154,7 @@ class Encoder:
         return sha256(b"\n".join([text, *self.classes]))
 
     def unstable(self) -> bool:
-        """Reports whether an equal value may have another key, so that a canonical key is worth its
-        cost.
-        """
+        """Reports whether equal values may have different keys, and need a canonical one."""
         if self.key_bytes:
             return not self._plain
         pickled = any(
@@ -280,9 +278,7 @@ class Encoder:
         return None
 
     def _model(self, value: Any) -> object:
-        """Returns the display form of a pydantic model, or None if it has none or is needlessly
-        large.
-        """
+        """Returns a pydantic model's display form, or None if it has none or is too large."""
         model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
         if model is None or not isinstance(value, model):
             return None
@@ -367,9 +363,7 @@ class Encoder:
             self.notes.append((wrapper, notes))
 
     def _has_identity(self, value: Any) -> bool:
-        """Reports whether the object compares by identity, so that repeated occurrences must stay
-        shared.
-        """
+        """Reports whether the object compares by identity, and so must not be duplicated."""
         kind: Any = type(value)
         if (
             self._shown
@@ -461,9 +455,7 @@ def format_call(name: str, arguments: Iterable[Any]) -> str:
 
 
 def _readable(value: Any) -> object:
-    """Returns the display form of an object that JSON lacks, or the object itself if
-    it has none.
-    """
+    """Returns the display form of a non-JSON object, or the object if it has none."""
     kind = type(value)
     if "<locals>" in kind.__qualname__:
         return value  # it cannot be pickled

@@ -35,9 +35,7 @@ def provenance(value: Any) -> list[object] | None:
 
 
 def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
-    """Loads a value, and raises if a version mismatch has made it unreadable or
-    changed its shape.
-    """
+    """Loads a value, and raises if a version mismatch broke it or changed its shape."""
     package, version, _, shape = by
     try:
         value = load()
@@ -62,9 +60,7 @@ def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
 
 
 def differences(failed: bool) -> list[str]:
-    """Returns and clears the mismatches to report: all after a failure, otherwise
-    only major ones.
-    """
+    """Returns and clears the mismatches: all after a failure, otherwise only major ones."""
     found = [text for text, large in _differences.items() if large or failed]
     _differences.clear()
     return found

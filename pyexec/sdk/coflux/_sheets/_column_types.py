@@ -107,9 +107,7 @@ def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
 
 
 def _totals(table: Table, column: str) -> Iterator[int]:
-    """Yields the rows that are called a total, or may be one and equal the sum of
-    the rows above.
-    """
+    """Yields the rows labelled as a total, and likely ones that equal the sum above."""
     amounts = {
         number: float(row[column])
         for number, row in table.rows.items()

@@ -9,9 +9,7 @@ from coflux._parameters import Parameters, unwrapped
 
 
 def aliases_of(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
-    """Returns the annotations of the form generic[Model], also within unions, by
-    parameter index.
-    """
+    """Returns the annotations of the form generic[Model], also in unions, by position."""
     fn = unwrapped(fn)
     annotations = _raw(fn)
     found = {}

@@ -215,9 +215,7 @@ class _Progress:
             self.earlier.setdefault(fingerprint, []).append(moment)
 
     def claim(self, fingerprint: bytes) -> bool:
-        """Reports whether the mail was seen under an earlier UID, once for each time
-        that it was.
-        """
+        """Reports whether the mail was seen under an earlier UID, and consumes that entry."""
         if not self.earlier.get(fingerprint):
             return False
         self.earlier[fingerprint].pop()

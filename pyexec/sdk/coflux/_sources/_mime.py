@@ -187,9 +187,7 @@ def _decode(part: Any) -> str:
 
 
 def _clean(text: str) -> str:
-    """Decodes the raw UTF-8 that the email package keeps as surrogates, and replaces
-    invalid bytes.
-    """
+    """Decodes raw UTF-8 that the email package keeps as surrogates, replacing bad bytes."""
     return (
         re.sub("[\ud800-\udc7f\udd00-\udfff]", "\ufffd", text)
         .encode("utf-8", "surrogateescape")
@@ -211,9 +209,7 @@ def parse_date(text: str) -> datetime.datetime | None:
 
 
 def raw_headers(block: bytes) -> dict[str, bytes]:
-    """Returns the headers by lowercase name, without whitespace that servers may fold
-    differently.
-    """
+    """Returns the headers by lowercase name, with normalized whitespace."""
     lines = re.sub(rb"\r?\n[ \t]", b" ", block).splitlines()
     pairs = (line.partition(b":") for line in lines)
     return {
