@@ -30,7 +30,7 @@ type Usage struct {
 	OOMKilled bool
 }
 
-// reportedUsage are what a process of our SDK says of itself with a result, see
+// reportedUsage is the usage that a process of our SDK reports with its result, see
 // sdk/coflux/_runtime/_usage.py.
 type reportedUsage struct {
 	Used [4]int64 `json:"used"`
