@@ -233,7 +233,10 @@ class Drivers(Case):
         translations: dict[str, Any] = {
             "qmark": lambda sql, values: (sql, values),
             "named": lambda sql, values: (sql, dict(values)),
-            "numeric": lambda sql, values: (sql, {str(number): value for number, value in enumerate(values, 1)}),
+            "numeric": lambda sql, values: (
+                sql,
+                {str(number): value for number, value in enumerate(values, 1)},
+            ),
             "format": lambda sql, values: (sql % (("?",) * len(values)), values),
         }
         for style, translate in translations.items():
