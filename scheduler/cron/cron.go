@@ -94,6 +94,20 @@ func (t *Timetable) Next(after int64) int64 {
 	return next.UnixMilli()
 }
 
+// zoneBounds is t.ZoneBounds with a corrected start. After the last transition that a zone file
+// lists, Go derives the start from the file's rule for later years, even if that lies before it.
+func zoneBounds(t time.Time) (start, end time.Time) {
+	start, end = t.ZoneBounds()
+	for !start.IsZero() {
+		_, next := start.ZoneBounds()
+		if !next.After(start) || next.After(t) {
+			break
+		}
+		start = next
+	}
+	return start, end
+}
+
 // next searches each period between two zone transitions separately.
 func (t *Timetable) next(after time.Time) time.Time {
 	horizon := after.AddDate(calendarYears, 0, 0)
@@ -101,7 +115,7 @@ func (t *Timetable) next(after time.Time) time.Time {
 		horizon = after.AddDate(workingYears, 0, 0)
 	}
 	for part := after.In(t.loc); part.Before(horizon); {
-		start, end := part.ZoneBounds()
+		start, end := zoneBounds(part)
 		_, offset := part.Zone()
 		if t.fixed && !start.IsZero() { // skip the second occurrence of a repeated hour
 			_, was := start.Add(-time.Second).Zone()

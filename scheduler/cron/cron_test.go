@@ -194,3 +194,13 @@ func TestSettle(t *testing.T) {
 		t.Error("a schedule moves")
 	}
 }
+
+// The last transition in the built-in file of this zone repeats an hour in January.
+func TestARepeatedHourAtTheLastListedTransition(t *testing.T) {
+	t.Parallel()
+	table := parse(t, "15 1 * * *", "America/Metlakatla")
+	first := time.Date(2019, 1, 20, 9, 15, 0, 0, time.UTC).UnixMilli()
+	if got := table.Text(table.Next(first)); got != "2019-01-21T01:15:00-09:00" {
+		t.Errorf("next due time %s", got)
+	}
+}
