@@ -186,6 +186,16 @@ func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
 	w.play(poll(0, "a", object(0, "a")), poll(5, "", object(5, "done/a")))
 }
 
+func TestADeliveryToAnOutputDirectoryIsNoMove(t *testing.T) {
+	t.Parallel()
+	a, copied := at(0, "in/a", "1"), at(1, "done/a", "1")
+	playAll(t, map[string]scenario{
+		"the other file is still there": {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, at(1, "archive/a", "1"))}},
+		"the same report each day":      {steps: []step{poll(0, "completed/1", at(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", at(2, "completed/2", "1"))}},
+		"copies do not loop":            {steps: []step{poll(0, "in/a", a), poll(1, "done/a", a, copied), poll(2, "", a, copied, at(2, "done/done/a", "1"))}},
+	})
+}
+
 func TestWideningThePattern(t *testing.T) {
 	t.Parallel()
 	old, missed, late := at(-100, "old.CSV", "1"), at(5, "missed.CSV", "2"), copied(9, at(-100, "late.csv", "3"))

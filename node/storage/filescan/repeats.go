@@ -13,22 +13,24 @@ import (
 var outputDirectories = []string{"archive", "archived", "complete", "completed", "done", "error", "errors", "failed", "finished", "imported", "processed", "rejected"}
 
 // inOutputDirectory reports whether a workflow may have moved f to its location: a directory below
-// the pattern's is one of outputDirectories, or has the same name as another, as in old/old/a.csv
-// but not in 2026/12/12/a.csv.
-func inOutputDirectory(f File) bool {
+// the pattern's is one of outputDirectories, or is nested in one with the same name, as in
+// old/old/a.csv but not in 2026/12/12/a.csv.
+func inOutputDirectory(f File) (output, nested bool) {
 	names := strings.Split(strings.ToLower(f.Path[f.root:]), "/")
 	names = names[:len(names)-1]
 	for i, name := range names {
-		if slices.Contains(outputDirectories, name) || slices.Contains(names[:i], name) && strings.ContainsFunc(name, unicode.IsLetter) {
-			return true
-		}
+		output = output || slices.Contains(outputDirectories, name)
+		nested = nested || slices.Contains(names[:i], name) && strings.ContainsFunc(name, unicode.IsLetter)
 	}
-	return false
+	return output || nested, nested
 }
 
 // history indexes the files that had runs.
 type history struct {
 	contents map[digest]bool
+	// removed has the contents of the files that are gone, unless they were delivered to an output
+	// directory.
+	removed map[digest]bool
 	// shapes holds each shape with its digest, which may be unknown. anyShape holds the shapes
 	// alone.
 	shapes   map[shaped]bool
@@ -40,11 +42,14 @@ type shaped struct {
 	content digest
 }
 
-func (m *State) history() history {
-	h := history{map[digest]bool{}, map[shaped]bool{}, map[uint32]bool{}}
+func (m *State) history(present map[identity]bool) history {
+	h := history{map[digest]bool{}, map[digest]bool{}, map[shaped]bool{}, map[uint32]bool{}}
 	for id, r := range m.records {
 		if m.hadRun(id) {
 			h.contents[r.processed], h.shapes[shaped{r.shape, r.processed}], h.anyShape[r.shape] = true, true, true
+			if !present[id] && r.remark != remarkDeliveredToOutput {
+				h.removed[r.processed] = true
+			}
 		}
 	}
 	return h
@@ -60,7 +65,7 @@ func (p *Poll) dropRepeats() {
 	if len(p.Ready) == 0 {
 		return
 	}
-	h := p.state.history()
+	h := p.state.history(p.present)
 	for i := range p.Ready {
 		g := &p.Ready[i]
 		count := len(g.Files)
@@ -106,16 +111,22 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	id := identityOf(f)
 	r := p.state.records[id]
 	skip, known := true, p.state.hadRun(id)
+	output, nested := inOutputDirectory(f)
+	// A move in S3, or by copying and deleting, gives the file a new time. Equal content alone is no
+	// proof of a move, because a sender may deliver it again.
+	copied := f.Size > 0 && r.latest.known() && (h.removed[r.latest] || nested && h.contents[r.latest])
 	switch {
 	case known && r.latest == r.processed:
 	case p.source.ByContent && h.contents[r.latest]:
 		r.remark = remarkDuplicate
-	case !known && inOutputDirectory(f) && (h.moved(r) || f.Size > 0 && r.latest.known() && h.contents[r.latest]): // a copy, and a move in S3, has a new time
+	case !known && output && (h.moved(r) || copied):
 		r.remark = remarkMoved
 	case p.source.ByContent && p.pending[r.latest]:
 		return true // the next poll determines whether the other file got its run
 	case !known && r.latest.known() && h.shapes[shaped{r.shape, r.latest}]:
 		r.remark, skip = remarkRepeated, false
+	case output:
+		r.remark, skip = remarkDeliveredToOutput, false
 	default:
 		r.remark, skip = remarkNone, false
 	}

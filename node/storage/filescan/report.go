@@ -17,6 +17,7 @@ const (
 	remarkDuplicate
 	remarkRepeated
 	remarkOverlooked
+	remarkDeliveredToOutput // not reported
 )
 
 var remarkTexts = map[remark]string{
@@ -55,6 +56,9 @@ func (r *report) wait(reason, path string) {
 }
 
 func (r *report) addKnown(f File, why remark) {
+	if why == remarkDeliveredToOutput {
+		why = remarkNone
+	}
 	t := r.known[why]
 	if t.count++; t.count == 1 || f.Modified > r.newest[why] {
 		t.example, r.newest[why] = f.Path, f.Modified
