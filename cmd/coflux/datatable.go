@@ -88,7 +88,7 @@ func dictItems(v any) []any {
 	return nil
 }
 
-// formatCell is a text without its quotes, and any other value as JSON.
+// formatCell returns a string without its quotes, and any other value as JSON.
 func formatCell(r *render.Renderer, v any) string {
 	if text, ok := v.(string); ok {
 		return text

@@ -30,7 +30,7 @@ Without a step, this repairs the one that has made the run fail, which may be on
 A workflow that has failed goes on with the repaired step. If it was not durable when it ran, its other steps run again: the command names them and asks first.
 `
 
-// continueOptions say how a run goes on after a repair.
+// continueOptions specify how a run continues after a repair.
 type continueOptions struct {
 	note        string
 	yes, noWait bool

@@ -25,7 +25,7 @@ type Alert struct {
 	Seen int64 `codec:"s"`
 	// Told lists the conditions that still hold and have been reported, or need not be.
 	Told []string `codec:"h,omitempty"`
-	// SentAt is when a notification was last delivered. Trouble is the delivery error of the latest
+	// SentAt is when a notification was last delivered. LastError is the delivery error of the latest
 	// one.
 	SentAt    int64  `codec:"l,omitempty"`
 	LastError string `codec:"x,omitempty"`

@@ -61,7 +61,7 @@ func (a *Agent) poll(request *wire.Poll) {
 			}
 		}()
 		var err error
-		if bug := panics.Call(a.Log, "a look of trigger "+request.Module+"/"+request.Target, func() { err = l.run(session) }); bug != nil {
+		if bug := panics.Call(a.Log, "a poll of trigger "+request.Module+"/"+request.Target, func() { err = l.run(session) }); bug != nil {
 			err = errors.New(bugMessage + bug.Error())
 		}
 		l.mu.Lock()

@@ -68,7 +68,7 @@ type filesPoll struct {
 }
 
 func (f *filesPoll) runRecovered() (err error) {
-	if bug := panics.Call(f.a.Log, "a look at files", func() { err = f.run() }); bug != nil {
+	if bug := panics.Call(f.a.Log, "a poll for files", func() { err = f.run() }); bug != nil {
 		return errors.New(bugMessage + bug.Error())
 	}
 	return err

@@ -60,7 +60,7 @@ func (l *triggerPoll) pollFunction(secrets map[string]string) error {
 // do queues a request from the process. If it panics, only this poll fails.
 func (f *functionPoll) do(request func()) {
 	f.effects.do(func() {
-		if bug := panics.Call(f.a.Log, "a look of a function", request); bug != nil {
+		if bug := panics.Call(f.a.Log, "a poll of a function", request); bug != nil {
 			f.saveErr = errors.New(bugMessage + bug.Error())
 			f.failure = f.saveErr
 			f.a.Runner.Kill(f.id)

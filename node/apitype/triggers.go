@@ -13,11 +13,11 @@ type Trigger struct {
 	// that.
 	PausedBy string `json:"pausedBy,omitempty"`
 	Reason   string `json:"reason,omitempty"`
-	// Trouble is why it cannot look, once that has failed three times in a row.
+	// Trouble is why it cannot poll, once that has failed three times in a row.
 	Trouble string `json:"trouble,omitempty"`
 	// Looked is its latest look under the present leader, null for none.
 	Looked *Look `json:"looked"`
-	// Looking says that a look is under way. Next is when the next one is due, null if that is not
+	// Looking says that a poll is in progress. Next is when the next one is due, null if that is not
 	// known.
 	Looking bool   `json:"looking"`
 	Next    *int64 `json:"next"`

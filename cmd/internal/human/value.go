@@ -55,7 +55,7 @@ var (
 	betweenLines  = regexp.MustCompile(`\n *`)
 )
 
-// ValueText is a value as it stands within a sentence: a text without quotes, anything else as JSON
+// ValueText formats a value for use in a sentence: a string without quotes, anything else as JSON
 // on one line.
 func ValueText(ctx context.Context, c *client.Client, v *client.Value) (string, error) {
 	text, err := ValueJSON(ctx, c, v)

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/text/width"
 )
 
-// Width is how many columns of a terminal a text takes.
+// Width returns the number of terminal columns that a string occupies.
 func Width(text string) (n int) {
 	for _, r := range text {
 		n += runeWidth(r)
@@ -28,7 +28,7 @@ func runeWidth(r rune) int {
 	return 1
 }
 
-// Truncate is the beginning of a text, as far as there is room for it.
+// Truncate returns the longest prefix of a string that fits the width.
 func Truncate(text string, room int) string {
 	if Width(text) <= room {
 		return text

@@ -132,7 +132,7 @@ const (
 
 // Query queries all nodes and merges their results. It skips a node that does not respond; entries
 // that only that node has appear once it is back. If ctx is done, Query returns its error. If the
-// timeout q.Patience expires, the page records how far the search got.
+// timeout q.Timeout expires, the page records how far the search got.
 func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, error) {
 	limit := q.Limit
 	if limit <= 0 || limit > journal.MaxPage {
