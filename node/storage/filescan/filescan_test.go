@@ -192,6 +192,8 @@ func TestADeliveryToAnOutputDirectoryIsNoMove(t *testing.T) {
 	playAll(t, map[string]scenario{
 		"the other file is still there": {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, at(1, "archive/a", "1"))}},
 		"the same report each day":      {steps: []step{poll(0, "completed/1", at(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", at(2, "completed/2", "1"))}},
+		"the other file went earlier":   {steps: []step{poll(0, "in/a", a), poll(1, ""), poll(15, "completed/b", at(15, "completed/b", "1"))}},
+		"copied, then deleted":          {state.Source{Rest: 2000}, []step{poll(0, "", a), poll(2, "in/a", a), poll(3, "", a, copied), poll(4, "", copied), poll(5, "", copied)}},
 		"copies do not loop":            {steps: []step{poll(0, "in/a", a), poll(1, "done/a", a, copied), poll(2, "", a, copied, at(2, "done/done/a", "1"))}},
 	})
 }

@@ -1,6 +1,7 @@
 package filescan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,9 +29,9 @@ func inOutputDirectory(f File) (output, nested bool) {
 // history indexes the files that had runs.
 type history struct {
 	contents map[digest]bool
-	// removed has the contents of the files that are gone, unless they were delivered to an output
-	// directory.
-	removed map[digest]bool
+	// removedAt has, for each content, the log time of the latest poll that found such a file gone.
+	// Files that were delivered to an output directory do not count.
+	removedAt map[digest]int64
 	// shapes holds each shape with its digest, which may be unknown. anyShape holds the shapes
 	// alone.
 	shapes   map[shaped]bool
@@ -42,13 +43,13 @@ type shaped struct {
 	content digest
 }
 
-func (m *State) history(present map[identity]bool) history {
-	h := history{map[digest]bool{}, map[digest]bool{}, map[shaped]bool{}, map[uint32]bool{}}
+func (m *State) history(present map[identity]bool, now int64) history {
+	h := history{map[digest]bool{}, map[digest]int64{}, map[shaped]bool{}, map[uint32]bool{}}
 	for id, r := range m.records {
 		if m.hadRun(id) {
 			h.contents[r.processed], h.shapes[shaped{r.shape, r.processed}], h.anyShape[r.shape] = true, true, true
 			if !present[id] && r.remark != remarkDeliveredToOutput {
-				h.removed[r.processed] = true
+				h.removedAt[r.processed] = max(h.removedAt[r.processed], cmp.Or(-m.stamps[id], now))
 			}
 		}
 	}
@@ -65,7 +66,7 @@ func (p *Poll) dropRepeats() {
 	if len(p.Ready) == 0 {
 		return
 	}
-	h := p.state.history(p.present)
+	h := p.state.history(p.present, p.now)
 	for i := range p.Ready {
 		g := &p.Ready[i]
 		count := len(g.Files)
@@ -113,8 +114,9 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	skip, known := true, p.state.hadRun(id)
 	output, nested := inOutputDirectory(f)
 	// A move in S3, or by copying and deleting, gives the file a new time. Equal content alone is no
-	// proof of a move, because a sender may deliver it again.
-	copied := f.Size > 0 && r.latest.known() && (h.removed[r.latest] || nested && h.contents[r.latest])
+	// proof of a move, because a sender may deliver it again: the other file must have gone since this
+	// one appeared.
+	copied := f.Size > 0 && r.latest.known() && (h.removedAt[r.latest] >= r.since || nested && h.contents[r.latest])
 	switch {
 	case known && r.latest == r.processed:
 	case p.source.ByContent && h.contents[r.latest]:
