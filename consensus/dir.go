@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/oklog/ulid/v2"
 )
@@ -98,8 +99,8 @@ func OpenDir(path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	logstore.RemoveUnfinished(abs)
-	logstore.RemoveUnfinished(filepath.Join(abs, "raft"))
+	atomicfile.RemoveUnfinished(abs)
+	atomicfile.RemoveUnfinished(filepath.Join(abs, "raft"))
 	d := &Dir{path: abs, lock: lock, boot: newID()}
 	d.save = func(l lineage) error { return logstore.WriteSealed(filepath.Join(abs, "lineage"), l) }
 	if err := d.load(); err != nil {

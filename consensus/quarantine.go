@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/hashicorp/go-hclog"
@@ -217,7 +218,7 @@ func (q *quarantine) leave() error {
 	if err := os.Rename(filepath.Join(q.path, "raft"), to); err != nil {
 		return fmt.Errorf("move the damaged log aside: %w", err)
 	}
-	if err := logstore.SyncDir(q.path); err != nil {
+	if err := atomicfile.SyncDir(q.path); err != nil {
 		return fmt.Errorf("move the damaged log aside: %w", err)
 	}
 	q.cfg.Logger.Warn("the damaged log was moved aside: this node comes back as a new replica and fetches the state from the others; its blobs and logs stay",

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/hashicorp/go-hclog"
 )
@@ -60,7 +61,7 @@ func installSuccessor(path, kept string) error {
 		err = os.Rename(made, place)
 	}
 	if err == nil {
-		err = errors.Join(logstore.SyncDir(kept), logstore.SyncDir(path), os.RemoveAll(filepath.Join(path, successorDir)))
+		err = errors.Join(atomicfile.SyncDir(kept), atomicfile.SyncDir(path), os.RemoveAll(filepath.Join(path, successorDir)))
 	}
 	if err != nil {
 		return fmt.Errorf("put the successor's state in its place: %w", err)
@@ -94,7 +95,7 @@ func GiveUp(path string, logger hclog.Logger) (kept string, err error) {
 		return "", fmt.Errorf("move the old state aside: %w", err)
 	}
 	next := lineage{Held: true, Former: append(slices.Clone(o.was.Former), o.was.NodeID)}
-	return kept, errors.Join(logstore.SyncDir(kept), logstore.WriteSealed(filepath.Join(path, "lineage"), next))
+	return kept, errors.Join(atomicfile.SyncDir(kept), logstore.WriteSealed(filepath.Join(path, "lineage"), next))
 }
 
 // checkSuccessor searches the live nodes for a member of a successor of this node's cluster, and

@@ -8,15 +8,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
-	"runtime"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/storage/backup"
 )
@@ -130,34 +129,18 @@ func uploadBaseKeys(ctx context.Context, c *client.Client, file string) (info ba
 
 // writeBackupFile writes stream to file, which appears only once it is complete and synced to disk.
 func (a *app) writeBackupFile(_ context.Context, stream io.Reader, file string) (contents backup.Contents, err error) {
-	tmp, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+".*")
+	tmp, err := atomicfile.Create(file, atomicfile.Options{Sync: atomicfile.SyncAll, Prefix: "." + filepath.Base(file) + "."})
 	if err != nil {
 		return contents, fmt.Errorf("cannot write beside %s: %w", file, err)
 	}
-	defer os.Remove(tmp.Name()) // already renamed on success
-	contents, err = a.verifyBackup(io.TeeReader(stream, tmp))
-	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), file)
-	}
-	if err == nil {
-		err = syncDir(filepath.Dir(file))
+	defer tmp.Discard()
+	if contents, err = a.verifyBackup(io.TeeReader(stream, tmp)); err == nil {
+		err = tmp.Commit()
 	}
 	if err != nil {
 		return contents, fmt.Errorf("failed to save: %w", err)
 	}
 	return contents, nil
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" {
-		return nil // Windows cannot sync directories
-	}
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // verifyBackup reads and verifies a backup stream, periodically printing the number of bytes read.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/download"
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -41,17 +42,16 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 		}
 		return download.VerifyChecksum(args[0], sum.Sum(nil))
 	}
-	tmp, err := os.CreateTemp(filepath.Dir(o.file), "."+filepath.Base(o.file)+".*")
+	tmp, err := atomicfile.Create(o.file, atomicfile.Options{Prefix: "." + filepath.Base(o.file) + "."})
 	if err != nil {
 		return fmt.Errorf("cannot write beside %s: %w", o.file, err)
 	}
-	defer os.Remove(tmp.Name()) // already renamed on success
-	_, err = io.Copy(tmp, from)
-	if err = errors.Join(err, tmp.Close()); err == nil {
+	defer tmp.Discard()
+	if _, err = io.Copy(tmp, from); err == nil {
 		err = download.VerifyChecksum(args[0], sum.Sum(nil))
 	}
 	if err == nil {
-		err = os.Rename(tmp.Name(), o.file)
+		err = tmp.Commit()
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", o.file, err)

@@ -6,12 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"strings"
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
 func boltOptions(file string) raftboltdb.Options {
@@ -28,13 +29,13 @@ func boltOptions(file string) raftboltdb.Options {
 
 // Create atomically creates an empty log: the file appears under its name only when it is complete.
 func Create(file string) error {
-	unfinished := filepath.Join(filepath.Dir(file), strings.Replace(unfinished, "*", "log", 1))
+	unfinished := filepath.Join(filepath.Dir(file), atomicfile.TempPrefix+"log")
 	store, err := raftboltdb.New(boltOptions(unfinished))
 	if err == nil {
 		err = store.Close()
 	}
 	if err == nil {
-		err = errors.Join(os.Rename(unfinished, file), SyncDir(filepath.Dir(file)))
+		err = errors.Join(os.Rename(unfinished, file), atomicfile.SyncDir(filepath.Dir(file)))
 	}
 	if err != nil {
 		return fmt.Errorf("make the log %s: %w", file, err)

@@ -3,7 +3,6 @@ package agent
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -144,16 +144,15 @@ func writeCopy(from io.Reader, target string) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
-	to, err := os.OpenFile(filepath.Join(dir, ".coflux-"+rand.Text()), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	to, err := atomicfile.Create(target, atomicfile.Options{Perm: 0o666, Prefix: ".coflux-"})
 	if err != nil {
 		return err
 	}
-	defer os.Remove(to.Name()) // already renamed unless there was an error
-	_, err = io.Copy(to, from)
-	if err := errors.Join(err, to.Close()); err != nil {
+	defer to.Discard()
+	if _, err := io.Copy(to, from); err != nil {
 		return err
 	}
-	return os.Rename(to.Name(), target)
+	return to.Commit()
 }
 
 // PersistAsset creates an asset: it stores the file list and requests the asset's row from the

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -38,7 +39,7 @@ func (r *results) path(session string, id uint64) string {
 // save writes a request that reports a result.
 func (r *results) save(session string, id uint64, body []byte) {
 	r.files.do(func() {
-		if err := writeSynced(r.path(session, id), body); err != nil {
+		if err := atomicfile.Write(r.path(session, id), body, atomicfile.Options{Sync: atomicfile.SyncAll}); err != nil {
 			r.log.Warn("a result that waits for contact is not on disk: a restart of this node would lose it", "error", err)
 		}
 	})
@@ -54,28 +55,6 @@ func (r *results) flush() {
 	done := make(chan struct{})
 	r.files.do(func() { close(done) })
 	<-done
-}
-
-// writeSynced writes a file atomically and durably.
-func writeSynced(path string, data []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return err
-	}
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // Deliver sends the results left by an earlier start. It runs before this start opens a session,

@@ -3,9 +3,10 @@ package jsonfile
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
+
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
 // Write replaces a file by a document, which only its owner can read.
@@ -17,14 +18,5 @@ func Write(file string, document any) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	tmp, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*") // has mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name())
-	_, err = tmp.Write(append(text, '\n'))
-	if err = errors.Join(err, tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tmp.Name(), file)
+	return atomicfile.Write(file, append(text, '\n'), atomicfile.Options{Prefix: "." + filepath.Base(file) + "-"})
 }

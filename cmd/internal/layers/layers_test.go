@@ -21,7 +21,7 @@ const module = "github.com/coflux-mesh/coflux"
 // comment above a row describes the package.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/..."},
+	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognise tokens.
@@ -33,7 +33,7 @@ var may = map[string][]string{
 	// Cancellable sleep and shared timeouts.
 	"cmd/internal/wait": nil,
 	// Writes private JSON files atomically.
-	"cmd/internal/jsonfile": nil,
+	"cmd/internal/jsonfile": {"consensus/atomicfile"},
 	// Parses and formats times, sizes and values.
 	"cmd/internal/human": {"node/api/client", "node/value/render"},
 	// Styled lines, tables and redrawing.
@@ -60,7 +60,7 @@ var may = map[string][]string{
 	// Requests between nodes, and leader discovery.
 	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype"},
 	// Mesh membership and node removal.
-	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype"},
+	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// An agent without a node.
 	"node/worker": {"node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The Python code that a node serves.
@@ -68,13 +68,13 @@ var may = map[string][]string{
 	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock"},
 	// Backup, restore, and recovery from the loss of quorum.
-	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/state", "node/apitype"},
+	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// The mesh secret, tokens, certificates, joining.
-	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype"},
+	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// Makes decisions and sends them to the agents.
 	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs what the leader assigns.
-	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype"},
+	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler", "node/apitype"},
 	// Measures machine load.
@@ -129,13 +129,13 @@ var may = map[string][]string{
 	// Content-addressed values and files.
 	"node/storage/blob": {"node/internal/clock"},
 	// Finished runs on disk.
-	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock"},
+	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
 	// Totals of the resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// One-line previews of values and calls.
 	"node/value/preview": {"consensus/state"},
 	// Log lines on the disk of one node.
-	"node/telemetry/journal": {"node/internal/regex", "node/text/escape"},
+	"node/telemetry/journal": {"node/internal/regex", "node/text/escape", "consensus/atomicfile"},
 	// Execution metrics for Prometheus.
 	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
@@ -173,9 +173,11 @@ var may = map[string][]string{
 	"scheduler/timezones": nil,
 	"scheduler/holidays":  nil,
 	// Raft and cluster membership.
-	"consensus": {"consensus/logstore", "consensus/transport", "consensus/state"},
+	"consensus": {"consensus/logstore", "consensus/transport", "consensus/state", "consensus/atomicfile"},
 	// The on-disk Raft log, with corruption detection.
-	"consensus/logstore": nil,
+	"consensus/logstore": {"consensus/atomicfile"},
+	// Atomic file writes.
+	"consensus/atomicfile": nil,
 	// Connections between the nodes of a mesh.
 	"consensus/transport": {"consensus/trust"},
 	// Certificates and tokens, also for clients.
@@ -185,7 +187,7 @@ var may = map[string][]string{
 	// The tables.
 	"consensus/state": nil,
 	// Runs Python functions in separate processes.
-	"pyexec": {"pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine"},
+	"pyexec": {"pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
 	// Starts and stops task processes, and outlives a node that hangs.
 	"pyexec/supervisor": {"pyexec/confine"},
 	// Confines task processes: their user and resource limits.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/consensus/logstore"
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
@@ -40,30 +40,11 @@ func saveSecrets(file string, s transport.Secrets) error {
 	if old, err := readSecrets(file); err == nil && old.Text() == s.Text() {
 		return nil
 	}
-	tmp, err := writeTempSecrets(filepath.Dir(file), s)
-	if err == nil {
-		err = os.Rename(tmp, file)
-	}
-	if err == nil {
-		err = logstore.SyncDir(filepath.Dir(file)) // a node that lost a rotation step could be locked out
-	}
-	if err != nil {
+	// Sync the directory too: a node that lost a rotation step could be locked out.
+	if err := atomicfile.Write(file, []byte(s.Text()), atomicfile.Options{Sync: atomicfile.SyncAll}); err != nil {
 		return fmt.Errorf("the secret of the mesh cannot be kept: %w", err)
 	}
 	return nil
-}
-
-// writeTempSecrets writes s to a new file with mode 0600 in dir and returns its path.
-func writeTempSecrets(dir string, s transport.Secrets) (string, error) {
-	tmp, err := os.CreateTemp(dir, ".new-*")
-	if err != nil {
-		return "", err
-	}
-	_, err = tmp.WriteString(s.Text())
-	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
-		os.Remove(tmp.Name())
-	}
-	return tmp.Name(), err
 }
 
 // WriteKeys writes a mesh's secret, first token and CA certificate to the directory out, and
@@ -158,12 +139,8 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		}
 		file := filepath.Join(dir, SecretFile)
 		if _, err = os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
-			var tmp string
-			if tmp, err = writeTempSecrets(dir, transport.Only(transport.NewSecret())); err != nil {
-				continue
-			}
-			err = os.Link(tmp, file) // fails if another node was faster
-			os.Remove(tmp)
+			text := transport.Only(transport.NewSecret()).Text()
+			err = atomicfile.WriteNew(file, []byte(text), atomicfile.Options{Sync: atomicfile.SyncContent}) // fails if another node was faster
 			if err != nil && !errors.Is(err, fs.ErrExist) {
 				continue
 			}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
 // KnownFile holds the gossip addresses of the most recently seen members. It lets a node rejoin the
@@ -51,12 +53,7 @@ func (t *Table) SaveAddresses() {
 	}
 	t.known = addresses
 	text, _ := json.Marshal(addresses) // marshaling strings cannot fail
-	file := filepath.Join(t.Dir, KnownFile)
-	err := os.WriteFile(file+".new", text, 0o600)
-	if err == nil {
-		err = os.Rename(file+".new", file)
-	}
-	if err != nil {
+	if err := atomicfile.Write(filepath.Join(t.Dir, KnownFile), text, atomicfile.Options{}); err != nil {
 		t.Log.Debug("the members' addresses were not written down", "error", err)
 	}
 }

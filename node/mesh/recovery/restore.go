@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/consensus/logstore"
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/backup"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -51,7 +51,7 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 	if err := os.Rename(work, dir); err != nil {
 		return contents, fmt.Errorf("cannot put the data directory in its place: %w", err)
 	}
-	return contents, logstore.SyncDir(filepath.Dir(dir))
+	return contents, atomicfile.SyncDir(filepath.Dir(dir))
 }
 
 // restorer builds a data directory from backups.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
@@ -76,14 +77,7 @@ func (p *Reader) index(ctx context.Context, v *state.View, key string) ([]byte, 
 // saveIndex writes an index file atomically, because searches trust its contents. If that fails,
 // the next search rebuilds the index.
 func (p *Reader) saveIndex(path string, index []byte) {
-	next, err := os.CreateTemp(p.indexes, "new-*")
-	if err != nil {
-		return
-	}
-	_, err = next.Write(index)
-	if err = errors.Join(err, next.Sync(), next.Close()); err != nil || os.Rename(next.Name(), path) != nil {
-		_ = os.Remove(next.Name())
-	}
+	_ = atomicfile.Write(path, index, atomicfile.Options{Sync: atomicfile.SyncContent})
 }
 
 // indexInterval is how often a node checks for archive files without an index.

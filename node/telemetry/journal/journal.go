@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
 // ErrStopped is returned by a journal that was stopped.
@@ -90,11 +92,7 @@ func loadOrCreateID(path string) (string, error) {
 		return "", fmt.Errorf("cannot make the journal's identity: %w", err)
 	}
 	id := hex.EncodeToString(raw)
-	tmp := path + ".tmp"
-	if err := os.WriteFile(tmp, []byte(id+"\n"), 0o600); err != nil {
-		return "", fmt.Errorf("cannot write the journal's identity: %w", err)
-	}
-	if err := os.Rename(tmp, path); err != nil {
+	if err := atomicfile.Write(path, []byte(id+"\n"), atomicfile.Options{}); err != nil {
 		return "", fmt.Errorf("cannot write the journal's identity: %w", err)
 	}
 	return id, nil
