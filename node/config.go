@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
-	"github.com/dustin/go-humanize"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -147,7 +147,7 @@ func (c Config) Validate() error {
 	if err := c.checkBuckets(); err != nil {
 		return err
 	}
-	if reserve, err := humanize.ParseBytes(c.DiskReserve); err != nil || reserve > 1<<50 {
+	if reserve, err := bytesize.ParseSI(c.DiskReserve); err != nil || reserve > 1<<50 {
 		return fmt.Errorf("--disk-reserve %q is no size: write it like 256MiB or 1GB; 0 keeps nothing", c.DiskReserve)
 	}
 	switch {

@@ -14,10 +14,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/dustin/go-humanize"
 )
 
 // files holds what a node stores outside Raft, and the clients for the same data on other nodes.
@@ -52,7 +52,7 @@ func (n *Node) killLeftoverProcesses() error {
 
 // openFiles opens everything that is stored outside Raft.
 func (n *Node) openFiles() error {
-	reserve, err := humanize.ParseBytes(n.cfg.DiskReserve)
+	reserve, err := bytesize.ParseSI(n.cfg.DiskReserve)
 	if err != nil {
 		return err
 	}

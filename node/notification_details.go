@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -91,11 +92,8 @@ func (n *Node) lastOutput(ctx context.Context, e *state.Execution) (lines []stri
 		return nil
 	}
 	for _, entry := range page.Entries[max(0, len(page.Entries)-maxOutputLines):] {
-		line := []rune(strings.ReplaceAll(journal.Text(entry), "\n", " "))
-		if len(line) > maxLineWidth {
-			line = append(line[:maxLineWidth-1], '…')
-		}
-		lines = append(lines, string(line))
+		line := strings.ReplaceAll(journal.Text(entry), "\n", " ")
+		lines = append(lines, truncate.FitRunes(line, maxLineWidth, "…"))
 	}
 	return lines
 }

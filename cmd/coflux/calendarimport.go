@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/ics"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 const calendarImportHelp = `
@@ -90,9 +91,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	}
 	var imported []importedDay
 	for _, day := range found.Days {
-		if letters := []rune(day.Name); len(letters) > 100 {
-			day.Name = string(letters[:97]) + "..."
-		}
+		day.Name = truncate.FitRunes(day.Name, 100, "...")
 		if !o.skipObservances || day.Kind != ics.Observance {
 			d := client.CalendarDay{Date: day.Date, Name: day.Name, Working: o.working}
 			file.Days, imported = append(file.Days, d), append(imported, importedDay{d, day.Kind.String()})

@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 const deployHelp = `
@@ -100,7 +101,7 @@ const watchPoll = 300 * time.Millisecond
 // once deploys a project and prints the outcome.
 func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 	began := a.now()
-	maxSize, err := humanize.ParseBytes(o.maxSize)
+	maxSize, err := bytesize.ParseSI(o.maxSize)
 	if err != nil || maxSize == 0 || maxSize > 1<<40 {
 		return fmt.Errorf("%q is not a size: write --max-size 500MB", o.maxSize)
 	}

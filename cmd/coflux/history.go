@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 // showHistory shows how much is archived.
@@ -118,7 +119,7 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 		h.KeepRuns = &o.keepRuns
 	}
 	if o.flags.Changed("keep-bytes") {
-		bytes, err := parseSize(o.keepBytes)
+		bytes, err := bytesize.ParseBinary(o.keepBytes)
 		if err != nil {
 			return h, fmt.Errorf("--keep-bytes: %w", err)
 		}
@@ -128,20 +129,4 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 		return h, errors.New("nothing to change: give --archive-after, --keep, --keep-runs or --keep-bytes")
 	}
 	return h, nil
-}
-
-// parseSize reads a number of bytes with a unit of 1024, K to T, or none.
-func parseSize(text string) (int64, error) {
-	digits := strings.TrimRight(strings.ToUpper(text), "IB")
-	unit := int64(1)
-	for i, letter := range "KMGT" {
-		if rest, ok := strings.CutSuffix(digits, string(letter)); ok {
-			digits, unit = rest, int64(1)<<(10*(i+1))
-		}
-	}
-	n, err := strconv.ParseFloat(digits, 64)
-	if err != nil || n < 0 || n*float64(unit) > 1<<60 {
-		return 0, fmt.Errorf("%q is no size: write it like 500M or 20G", text)
-	}
-	return int64(n * float64(unit)), nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
@@ -85,10 +86,7 @@ func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedul
 		}
 		text += " " + argument
 	}
-	if letters := []rune(text); len(letters) > callWidth {
-		text = string(letters[:callWidth-3]) + "..."
-	}
-	return text
+	return truncate.FitRunes(text, callWidth, "...")
 }
 
 func formatNextRun(s client.Schedule) string {

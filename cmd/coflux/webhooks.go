@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
@@ -121,7 +122,7 @@ func (o *webhooksPutOptions) fields() (fields map[string]any, err error) {
 		case f.Name == "id":
 			fields["deliveryId"] = o.sender.ID
 		case f.Name == "max-size":
-			fields["maxSize"], err = parseSize(o.maxSize)
+			fields["maxSize"], err = bytesize.ParseBinary(o.maxSize)
 		}
 	})
 	return fields, err

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -299,24 +300,13 @@ func newShortError(e *state.Error) *shortError {
 	if e == nil {
 		return nil
 	}
-	doc := &shortError{Type: e.Type, Message: truncateLine(e.Message)}
+	doc := &shortError{Type: e.Type, Message: truncate.Runes(e.Message, maxLine, "…")}
 	frames := make([]apitype.Frame, len(e.Frames))
 	for i, f := range e.Frames {
 		frames[i] = apitype.Frame{File: f.File, Line: f.Line, Name: apitype.OrNil(f.Name), Code: apitype.OrNil(f.Code)}
 	}
 	if doc.Frame = apitype.Raised(frames); doc.Frame != nil && doc.Frame.Code != nil {
-		*doc.Frame.Code = truncateLine(*doc.Frame.Code)
+		*doc.Frame.Code = truncate.Runes(*doc.Frame.Code, maxLine, "…")
 	}
 	return doc
-}
-
-// truncateLine shortens a string to maxLine characters.
-func truncateLine(text string) string {
-	n := 0
-	for i := range text {
-		if n++; n > maxLine {
-			return text[:i] + "…"
-		}
-	}
-	return text
 }

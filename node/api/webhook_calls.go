@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -87,7 +87,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Retry-After", after["retryAfter"])
 	}
 	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // which is no refusal
-	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: preview.TruncateMiddle(e.Message, maxRefusal), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
+	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusal), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()
 		if _, err := s.State.Decide(ctx, note); err != nil {

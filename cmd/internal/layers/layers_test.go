@@ -21,7 +21,7 @@ const module = "github.com/coflux-mesh/coflux"
 // comment above a row describes the package.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile"},
+	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognise tokens.
@@ -39,7 +39,7 @@ var may = map[string][]string{
 	// Styled lines, tables and redrawing.
 	"cmd/internal/term": {"node/text/escape"},
 	// Renders a run as a tree.
-	"cmd/internal/runview": {"cmd/internal/human", "cmd/internal/term", "cmd/internal/wait", "node/api/client", "node/value/preview", "node/value/render"},
+	"cmd/internal/runview": {"cmd/internal/human", "cmd/internal/term", "cmd/internal/wait", "node/api/client", "node/value/render", "node/text/truncate"},
 	// Writes blobs to files.
 	"cmd/internal/download": {"cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
@@ -90,11 +90,11 @@ var may = map[string][]string{
 	// For tests.
 	"node/testkit/mutation": nil,
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind"},
+	"node/api": {"node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
-	"node/internal/fields": {"node/apitype"},
+	"node/internal/fields": {"node/apitype", "node/text/truncate"},
 	// Validates the definitions of workflows.
 	"node/code/definition": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler"},
 	// The Go client of the HTTP API.
@@ -108,7 +108,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/docs/reference": nil,
 	// Checks values against JSON schemas.
-	"node/value/schema": {"node/internal/regex"},
+	"node/value/schema": {"node/internal/regex", "node/text/truncate"},
 	// Discovers the other nodes.
 	"node/mesh/gossip": nil,
 	// Lists of files.
@@ -133,15 +133,15 @@ var may = map[string][]string{
 	// Totals of the resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// One-line previews of values and calls.
-	"node/value/preview": {"consensus/state"},
+	"node/value/preview": {"consensus/state", "node/text/truncate"},
 	// Log lines on the disk of one node.
-	"node/telemetry/journal": {"node/internal/regex", "node/text/escape", "consensus/atomicfile"},
+	"node/telemetry/journal": {"node/internal/regex", "node/text/escape", "consensus/atomicfile", "node/text/truncate"},
 	// Execution metrics for Prometheus.
 	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
 	"node/telemetry/notify": {"scheduler", "node/text/escape"},
 	// Binds arguments to the parameters of workflows.
-	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler"},
+	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler", "node/text/truncate"},
 	// OpenID Connect logins.
 	"node/api/openid":   nil,
 	"node/api/webhook":  nil,
@@ -160,6 +160,10 @@ var may = map[string][]string{
 	"node/text/suggest": nil,
 	// Decodes text that users provide.
 	"node/text/decode": nil,
+	// Parses sizes such as "25M".
+	"node/text/bytesize": nil,
+	// Shortens strings.
+	"node/text/truncate": nil,
 	// Encrypts secrets.
 	"node/secret/vault": nil,
 	// Makes invisible characters visible.

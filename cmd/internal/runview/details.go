@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
@@ -146,9 +147,5 @@ func checkpointText(v client.Value) string {
 	if err != nil {
 		return "…"
 	}
-	shown := []rune(human.OneLine(text))
-	if len(shown) > maxCheckpoint {
-		return string(shown[:maxCheckpoint]) + "…"
-	}
-	return string(shown)
+	return truncate.Runes(human.OneLine(text), maxCheckpoint, "…")
 }

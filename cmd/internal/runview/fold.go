@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
@@ -138,7 +138,7 @@ func CallText(s *client.Step) string {
 		if v.Type != "blob" {
 			r := &render.Renderer{References: v.References, Brief: true}
 			if rendered, err := r.Render(v.Data); err == nil {
-				text = preview.TruncateMiddle(human.OneLine(rendered), argumentWidth)
+				text = truncate.Middle(human.OneLine(rendered), argumentWidth)
 			}
 		}
 		texts = append(texts, text)

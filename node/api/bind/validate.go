@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -52,10 +53,7 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 		return fmt.Sprintf("%s has the key %q, which has to be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const maxShown = 100
-	shown := strings.TrimSpace(string(at.given))
-	if len(shown) > maxShown {
-		shown = strings.ToValidUTF8(shown[:maxShown], "") + "..."
-	}
+	shown := truncate.Bytes(strings.TrimSpace(string(at.given)), maxShown, "...")
 	return fmt.Sprintf("%s has to be %s, not %s", where, at.expected.describe(), shown), nil
 }
 

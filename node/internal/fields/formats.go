@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/oklog/ulid/v2"
+
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // MaxName is the maximum length of names and ids, in bytes.
@@ -87,8 +88,5 @@ func (o *Object) CheckMillis(field string, ms int64) int64 {
 
 // Quote quotes a string from a request for an error message, and truncates it if it is long.
 func Quote(text string) string {
-	if len(text) > 100 {
-		text = strings.ToValidUTF8(text[:100], "") + "..."
-	}
-	return strconv.Quote(text)
+	return strconv.Quote(truncate.Bytes(text, 100, "..."))
 }

@@ -4,7 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
+
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // Value is one named value of an entry: raw (Data) or a blob (Key, Size).
@@ -108,10 +109,7 @@ func shorten(e Entry, size int) Entry {
 	if e.Template != nil {
 		text = *e.Template
 	}
-	if len(text) > maxText {
-		text = strings.ToValidUTF8(text[:maxText], "")
-	}
-	text += fmt.Sprintf(" [cut: the entry had %d bytes]", size)
+	text = truncate.Bytes(text, maxText, "") + fmt.Sprintf(" [cut: the entry had %d bytes]", size)
 	e.Template, e.Values = &text, nil
 	return e
 }

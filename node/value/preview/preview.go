@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // MaxBytes is the maximum length of a preview.
@@ -20,19 +21,7 @@ const maxScalar, maxLabel = 60, 40
 // FirstLine returns the first line of text, truncated for display in a list.
 func FirstLine(text string) string {
 	text, _, _ = strings.Cut(strings.TrimSpace(text), "\n")
-	return truncate(strings.TrimSpace(text), MaxBytes)
-}
-
-// truncate shortens text to at most maxBytes bytes.
-func truncate(text string, maxBytes int) string {
-	if len(text) <= maxBytes {
-		return text
-	}
-	end := maxBytes - len("…")
-	for !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + "…"
+	return truncate.FitBytes(strings.TrimSpace(text), MaxBytes, "…")
 }
 
 // Arguments formats arguments as a user would write them, omitting trailing arguments that were not
@@ -52,7 +41,7 @@ func Arguments(arguments []state.Value) string {
 	for strings.HasSuffix(text, notGiven) {
 		text = strings.TrimSuffix(strings.TrimSuffix(text, notGiven), ", ")
 	}
-	return truncate(strings.ReplaceAll(text, notGiven, "default"), MaxBytes)
+	return truncate.FitBytes(strings.ReplaceAll(text, notGiven, "default"), MaxBytes, "…")
 }
 
 // SearchText is like Arguments, but longer, for searches. It omits arguments that contained a
@@ -78,7 +67,7 @@ func Call(target string, arguments []state.Value) string {
 func Label(arguments []state.Value) string {
 	var texts []string
 	for i := range arguments {
-		texts = append(texts, TruncateMiddle(argumentLabel(&arguments[i]), maxLabel))
+		texts = append(texts, truncate.Middle(argumentLabel(&arguments[i]), maxLabel))
 	}
 	for len(texts) > 0 && texts[len(texts)-1] == "" {
 		texts = texts[:len(texts)-1]
@@ -115,17 +104,6 @@ func argumentLabel(v *state.Value) string {
 	return text
 }
 
-// TruncateMiddle shortens text to maxRunes characters. It elides the middle, because paths tend to
-// differ at the end.
-func TruncateMiddle(text string, maxRunes int) string {
-	runes := []rune(text)
-	if len(runes) <= maxRunes {
-		return text
-	}
-	begin := maxRunes / 4
-	return string(runes[:begin]) + "…" + string(runes[len(runes)-(maxRunes-begin-1):])
-}
-
 // Scalar formats a scalar value. It returns "…" for lists, dicts and other containers, for long
 // strings, and for values that contained a secret. The middle of long paths is elided.
 func Scalar(v *state.Value) string {
@@ -139,7 +117,7 @@ func Scalar(v *state.Value) string {
 	if len(text) > maxScalar && (!strings.Contains(text, "/") || strings.Contains(text, " ")) { // not a path
 		return "…"
 	}
-	return TruncateMiddle(text, maxScalar)
+	return truncate.Middle(text, maxScalar)
 }
 
 // notGiven is the placeholder for an omitted argument. It occurs in no formatted string, because
@@ -187,9 +165,7 @@ func (w *writer) any(data any) {
 }
 
 func (w *writer) text(text string) {
-	if len(text) > w.maxBytes {
-		text = truncate(text, w.maxBytes)
-	}
+	text = truncate.FitBytes(text, w.maxBytes, "…")
 	var line strings.Builder
 	encoder := json.NewEncoder(&line)
 	encoder.SetEscapeHTML(false)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // location is the base URL against which a schema's references resolve.
@@ -202,15 +204,8 @@ func checkNumbers(data []byte) error {
 		}
 		if i := strings.IndexAny(string(n), "eE"); i >= 0 {
 			if e, err := strconv.Atoi(string(n[i+1:])); err != nil || e > maxExponent || e < -maxExponent {
-				return fmt.Errorf("the number %s is too large or too small to be checked", truncate(string(n)))
+				return fmt.Errorf("the number %s is too large or too small to be checked", truncate.Bytes(string(n), 40, "..."))
 			}
 		}
 	}
-}
-
-func truncate(text string) string {
-	if len(text) > 40 {
-		return text[:40] + "..."
-	}
-	return text
 }

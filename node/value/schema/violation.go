@@ -7,6 +7,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // Violation describes how a value fails to satisfy its schema.
@@ -143,9 +145,5 @@ func jsonPointer(place []string) string {
 }
 
 func truncateMessage(text string) string {
-	const limit = 1000
-	if len(text) > limit {
-		return strings.ToValidUTF8(text[:limit], "") + "..."
-	}
-	return text
+	return truncate.Bytes(text, 1000, "...")
 }
