@@ -78,9 +78,5 @@ func putBlob(ctx context.Context, a *app, c *client.Client, args []string) error
 	if err := c.UploadBlob(ctx, key, file); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]any{"key": key, "size": size})
-	}
-	_, err = fmt.Fprintln(a.stdout, key)
-	return err
+	return a.report(map[string]any{"key": key, "size": size}, "%s\n", key)
 }

@@ -32,13 +32,7 @@ DAYS is a date (2027-05-14), a day of every year (12-24) or a range of either (2
 // listCalendars lists the calendars.
 func listCalendars(ctx context.Context, a *app, _ []string) error {
 	doc, err := getCalendars(ctx, a, 0)
-	switch {
-	case err != nil:
-		return err
-	case a.json():
-		return a.printJSON(doc.Raw)
-	case len(doc.Value) == 0:
-		_, err := fmt.Fprintln(a.stdout, "No calendars found. 'coflux calendars set NAME --country CODE' makes one.")
+	if err != nil {
 		return err
 	}
 	rows := [][]string{{"Name", "Country", "Weekend", "Known until", "Next holiday"}}
@@ -46,7 +40,7 @@ func listCalendars(ctx context.Context, a *app, _ []string) error {
 		c := doc.Value[name]
 		rows = append(rows, []string{name, cmp.Or(c.Country, "-"), formatWeekend(c), cmp.Or(c.Until, "-"), cmp.Or(c.Problem, nextHoliday(c), "-")})
 	}
-	return a.table(rows)
+	return a.printList(doc.Raw, rows, "No calendars found. 'coflux calendars set NAME --country CODE' makes one.")
 }
 
 func getCalendars(ctx context.Context, a *app, year int) (doc client.Document[map[string]client.Calendar], err error) {

@@ -87,11 +87,7 @@ func setLimit(ctx context.Context, a *app, args []string) error {
 			return err
 		}
 		a.warnUnneeded(ctx, c, id, args[0])
-		if a.json() {
-			return a.printJSONValue(map[string]any{"name": args[0], "rate": args[1]})
-		}
-		_, err = fmt.Fprintf(a.stdout, "The rate of executions that need '%s' is now %s in workspace '%s'.\n", printable(args[0]), args[1], printable(a.opts.workspace))
-		return err
+		return a.report(map[string]any{"name": args[0], "rate": args[1]}, "The rate of executions that need '%s' is now %s in workspace '%s'.\n", printable(args[0]), args[1], printable(a.opts.workspace))
 	}
 	if err := c.SetConcurrency(ctx, id, args[0], limit); err != nil {
 		return err

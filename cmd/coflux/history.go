@@ -93,11 +93,7 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 	if err := c.SetHistory(ctx, change); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]bool{"changed": true})
-	}
-	_, err = fmt.Fprintln(a.stdout, "History settings changed.")
-	return err
+	return a.report(map[string]bool{"changed": true}, "History settings changed.\n")
 }
 
 // change returns the change that the flags specify.

@@ -41,13 +41,6 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 	if err != nil {
 		return fmt.Errorf("failed to get schedules: %w", err)
 	}
-	if a.json() {
-		return a.printJSON(doc.Raw)
-	}
-	if len(doc.Value) == 0 {
-		fmt.Fprintln(a.stdout, "No schedules found.")
-		return nil
-	}
 	rows := [][]string{{"Name", "Workflow", "When", "Next run", "Latest"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		s := doc.Value[name]
@@ -61,7 +54,7 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 		}
 		rows = append(rows, []string{name, formatScheduledCall(ctx, c, s), human.FormatSchedule(s), formatNextRun(s), latest})
 	}
-	return a.table(rows)
+	return a.printList(doc.Raw, rows, "No schedules found.")
 }
 
 // callWidth is the maximum length of a call in a list.
