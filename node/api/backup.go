@@ -9,8 +9,10 @@ import (
 )
 
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
-	values := r.URL.Query()
-	q := apitype.BackupQuery{Base: values.Get("base"), BaseName: values.Get("baseName"), Without: values.Get("without")}
+	var q apitype.BackupQuery
+	if err := fields.DecodeQuery(r.URL.Query(), &q); err != nil {
+		return err
+	}
 	if q.Without != "" && blob.CheckKey(q.Without) != nil {
 		return invalid("without", "invalid", "parameter without is the key of a blob")
 	}

@@ -5,13 +5,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
-
-// maxDays is the maximum number of days for which runs are counted.
-const maxDays = 90
 
 // daysDoc holds the run counts of recent days by workflow and status.
 type daysDoc struct {
@@ -36,13 +34,13 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	if err != nil {
 		return nil, err
 	}
-	count, err := fields.IntParam(r.URL.Query(), "days", 30, 1, maxDays)
-	if err != nil {
+	var params apitype.DaysQuery
+	if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
 		return nil, err
 	}
-	zone, err := timezones.Load(cmp.Or(r.URL.Query().Get("timezone"), "UTC"))
+	zone, err := timezones.Load(cmp.Or(params.Timezone, "UTC"))
 	if err != nil || zone == time.Local {
-		return nil, invalid("timezone", "invalid", fields.Quote(r.URL.Query().Get("timezone"))+" is no time zone: give a name such as Europe/Berlin")
+		return nil, invalid("timezone", "invalid", fields.Quote(params.Timezone)+" is no time zone: give a name such as Europe/Berlin")
 	}
 	reading, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
@@ -51,7 +49,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	now := time.UnixMilli(max(time.Now().UnixMilli(), reading.View.Time())).In(zone)
 	doc := daysDoc{Workflows: map[string][]map[string]int{}}
 	place := map[int]int{} // index in doc.Days, by year and day of year
-	for back := int(count) - 1; back >= 0; back-- {
+	for back := int(params.Days) - 1; back >= 0; back-- {
 		day := dayBefore(now, back)
 		place[day.Year()*1000+day.YearDay()] = len(doc.Days)
 		doc.Days = append(doc.Days, day.UnixMilli())

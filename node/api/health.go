@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) (*apitype.Health, error) {
@@ -43,8 +44,12 @@ func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Disc
 // authority serves the CA certificate, so that clients that have only its fingerprint can verify
 // certificates.
 func (s *Server) authority(w http.ResponseWriter, r *http.Request) error {
+	var params apitype.CertificateQuery
+	if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
+		return err
+	}
 	known := s.Meshes()
-	i := slices.IndexFunc(known, func(f trust.Fingerprint) bool { return f.String() == r.URL.Query().Get("mesh") })
+	i := slices.IndexFunc(known, func(f trust.Fingerprint) bool { return f.String() == params.Mesh })
 	w.Header().Set("Content-Type", "application/x-pem-file")
 	_, _ = w.Write(s.Authority(known[max(0, i)])) // a disconnected client retries
 	return nil

@@ -67,9 +67,9 @@ type UsualQuery struct {
 // DaysQuery is the query of GET /api/days.
 type DaysQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Workflow    string `json:"workflow,omitempty"` // its name, or module/name
-	Days        int64  `json:"days,omitempty"`     // 1 to 90, 30 if not given
-	Timezone    string `json:"timezone,omitempty"` // for example Europe/Berlin; UTC if not given
+	Workflow    string `json:"workflow,omitempty"`                       // its name, or module/name
+	Days        int64  `json:"days,omitempty" range:"1,90" default:"30"` // 1 to 90, 30 if not given
+	Timezone    string `json:"timezone,omitempty"`                       // for example Europe/Berlin; UTC if not given
 }
 
 // TraceQuery is the query of GET /api/trace.
