@@ -142,14 +142,14 @@ func TestUnfitModules(t *testing.T) {
 		},
 		"directory": {
 			"import tempfile\nd = tempfile.TemporaryDirectory()\n",
-			"its import makes a temporary directory",
+			"its import creates a temporary directory",
 		},
 		"channel": {
 			"import sys, types\ng = types.ModuleType('grpc')\nsys.modules['grpc'] = g\n" +
 				"exec('class Channel: pass', g.__dict__)\nc = g.Channel()\n",
 			"its import opens a gRPC channel",
 		},
-		"generator": {"import random\nr = random.Random()\n", "its import makes a generator of random numbers (random.Random)"},
+		"generator": {"import random\nr = random.Random()\n", "its import creates a random number generator (random.Random)"},
 		"seeded":    {"import random, well\nrandom.seed(42)\n", "its import seeds the global generator of random ("},
 		"drawn":     {"import random, well\nrandom.random()\n", ""},
 		"held":      {"import random\nrandom.seed(42)\n", ""},
@@ -263,7 +263,7 @@ func TestFilesThatImportsOpen(t *testing.T) {
 		t.Errorf("the file has %q, %v", content, err)
 	}
 	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
-	want := "4 each step imports the module m itself, because its import opens " + file + " for writing, which empties it each time; open it inside of the function"
+	want := "4 each step imports the module m itself, because its import opens " + file + " for writing, which truncates it each time; open it inside the function"
 	if diff := cmp.Diff([]string{want}, h.logs); diff != "" || h.summary() != "terminated 7" {
 		t.Error(h.summary(), diff)
 	}

@@ -80,7 +80,7 @@ func TestDiscover(t *testing.T) {
 		for _, target := range m.Targets {
 			names = append(names, target.Module+"/"+target.Name)
 		}
-		why, _, _ := strings.Cut(m.Error, ", this installs it there: ") // by pip or uv
+		why, _, _ := strings.Cut(m.Error, ", install it there with: ") // by pip or uv
 		got = append(got, m.Name+" ["+strings.Join(names, " ")+"] "+why)
 	}
 	want := []string{
@@ -92,7 +92,7 @@ func TestDiscover(t *testing.T) {
 		"dies [] discovery failed (exit status 3)",
 		"leaves [] the process that imported it ended with status 0 before the import was complete: something in the code may call os._exit",
 		"pkg [pkg.a/other] pkg.sub.c: ZeroDivisionError: division by zero (" + dir + "/pkg/sub/c.py, line 1)",
-		"absent [] ModuleNotFoundError: No module named 'absent': it is not in " + dir + "; name the directory that contains it with --path",
+		"absent [] ModuleNotFoundError: No module named 'absent': it is not in " + dir + "; pass the directory that contains it with --path",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatal(diff)

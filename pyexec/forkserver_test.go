@@ -208,7 +208,7 @@ func TestForkServerDies(t *testing.T) {
 func TestForkServerCannotStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ site, want string }{
-		"threads": {"import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n", "the start of Python starts threads (Thread-1"},
+		"threads": {"import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n", "Python startup starts threads (Thread-1"},
 		"dies":    {"import sys, os\nif sys.argv[-1] == 'fork': os._exit(7)\n", "exit status 7"},
 		"breaks":  {"import sys\nsys.modules['ctypes'] = None\n", "ctypes"},
 	} {

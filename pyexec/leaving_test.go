@@ -37,7 +37,7 @@ func workAfterTheResult(t *testing.T, way func(*Config)) {
 				t.Errorf("done: %q", done)
 			}
 			logs := strings.Join(h.logs, "\n")
-			if strings.Contains(logs, "4 threads that still worked (uploader) were ended") != (c.done == "") {
+			if strings.Contains(logs, "4 threads that were still running (uploader) were terminated") != (c.done == "") {
 				t.Errorf("logs: %s", logs)
 			}
 			if c.done != "" && !strings.Contains(logs, "2 thread ends") {

@@ -61,7 +61,7 @@ func unseenFilesAreTold(t *testing.T, way func(*Config)) {
 		{"mods", "rglob", "nothing at mods"},
 		{"mods", "walk", "nothing at mods"},
 		{"mods", "make", ""},
-		{"basic.py", "raise", "The file lies at"},
+		{"basic.py", "raise", "The file is at"},
 		{"nowhere", "exists", ""},
 		{"/nowhere", "glob", ""},
 	} {

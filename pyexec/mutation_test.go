@@ -61,6 +61,6 @@ var mutations = []mutation.Bug{
 	{"deployed code serves before it is imported", "DeployedCodeIsImportedBeforeItServes", "pyexec/codebase.go", "&& slices.ContainsFunc(servers, isStarting)", "&& slices.ContainsFunc(servers, isStarting) && false"},
 	{"a late word ends the next execution of a process", "LateWordsOfReusedProcesses", "pyexec/reuse.go", "	mine := e.execution == x\n", "	mine := true\n"},
 	{"an execution inherits a lease", "LateWordsOfReusedProcesses", "pyexec/reuse.go", "if e.execution != x || e.used.leased", "if e.used.leased"},
-	{"what a call has started lives on in the next one", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "waited_for != self._waited_for}", "False}"},
+	{"what a call has started lives on in the next one", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "reaped != self._reaped_counter}", "False}"},
 	{"the same code is new code", "ReloadOfForkServers", "pyexec/discover.go", "case served && f.digest != \"\" && f.digest == last.digest:", "case false:"},
 }

@@ -73,8 +73,8 @@ func reusedProcesses(t *testing.T, way func(*Config)) {
 		"call":    {same: true},
 		"leave":   {},
 		"fail":    {},
-		"thread":  {why: "this one has left threads (idler)"},
-		"process": {why: "this one has left processes"},
+		"thread":  {why: "this one left threads running (idler)"},
+		"process": {why: "this one left processes running"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

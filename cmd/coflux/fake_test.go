@@ -92,7 +92,7 @@ const fakeLogs = `{"logs":[
  "cursor":":1795504000000:1"}`
 
 const fakeNodes = `{"leader":"id1","quorum":true,"term":3,"index":99,"survives":1,"standing":"survives the loss of any one node","nodes":[
- {"id":"id1","name":"alpha","address":"127.0.0.1:7946","http":"127.0.0.1:7777","peer":"127.0.0.1:7947","role":"leader","state":"alive","version":"0.1.0","slots":8,"used":2,"workspace":"default","provides":{"licence":["true"],"node":["alpha"]},"resources":{"gpu":{"has":2,"used":0.5},"memory":{"has":68719476736,"used":0}},"modules":[{"name":"example1.repo","targets":2,"error":null,"serving":true,"refused":["the task example1.repo/fit (repo.py, line 3) cannot run in a process of its own: it is a method"]}],"self":true,"since":1795417523552},
+ {"id":"id1","name":"alpha","address":"127.0.0.1:7946","http":"127.0.0.1:7777","peer":"127.0.0.1:7947","role":"leader","state":"alive","version":"0.1.0","slots":8,"used":2,"workspace":"default","provides":{"licence":["true"],"node":["alpha"]},"resources":{"gpu":{"has":2,"used":0.5},"memory":{"has":68719476736,"used":0}},"modules":[{"name":"example1.repo","targets":2,"error":null,"serving":true,"refused":["the task example1.repo/fit (repo.py, line 3) cannot run in its own process: it is a method"]}],"self":true,"since":1795417523552},
  {"id":"id2","name":"beta","address":"127.0.0.1:8946","http":"127.0.0.1:8777","peer":"127.0.0.1:8947","role":"voter","state":"suspect","leaving":"beta is making copies of values","version":"0.1.0","slots":null,"used":null,"divided":true,"modules":[{"name":"broken","targets":0,"error":"ImportError: no module named x\nline two","serving":false}],"self":false,"since":1795417523552}]}`
 
 const fakeAudit = `{"missing":["gamma"],"entries":[

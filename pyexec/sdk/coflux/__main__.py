@@ -2,10 +2,10 @@
 
 import sys
 
-_HELP = """This is the Python package coflux. The commands for people are programs of their own:
+_HELP = """This is the Python package coflux. The command-line tools are separate programs:
 
   coflux         starts workflows and shows their runs
-  coflux-node    runs a node, or without arguments a first example
+  coflux-node    runs a node, or a demo if given no arguments
 
 Nodes use this module to run your code.
 usage: python -m coflux discover MODULE [MODULE...] | execute | fork [SNAPSHOT MODULE...]"""

@@ -20,7 +20,7 @@ Entries: TypeAlias = (
 class AssetMetadata(NamedTuple):
     """A summary of an asset.
 
-    name: the name that it was given, or None.
+    name: the display name, or None.
     total_count: the number of files.
     total_size: their total size, in bytes.
     """
@@ -36,7 +36,7 @@ class AssetEntry(NamedTuple):
     path: its path in the asset, with forward slashes.
     blob_key: the SHA-256 of its content.
     size: its size in bytes.
-    metadata: its media type, under "type", if the file name reveals it.
+    metadata: its media type, under "type", if it can be guessed from the file name.
     """
 
     path: str
@@ -68,29 +68,29 @@ class Asset:
 
     @property
     def id(self) -> str:
-        """The id, as `coflux assets download` takes it."""
+        """The id to pass to `coflux assets download`."""
         return self._id
 
     @property
     def metadata(self) -> AssetMetadata:
-        """Its name and size."""
+        """The asset's name and size."""
         return self._metadata
 
     @property
     def entries(self) -> list[AssetEntry]:
-        """Its files."""
-        return list(self._fetched().values())
+        """The asset's files."""
+        return list(self._load_entries().values())
 
     def restore(self, *, match: str | None = None, at: str | Path | None = None) -> dict[str, Path]:
         """Writes the files, and returns their local paths, keyed by their paths in the asset.
 
-        match: only files whose path matches this pattern, with `*`, `?` and `[...]`. A `*` matches
-            slashes, too.
+        match: only files whose path matches this pattern, with `*`, `?` and `[...]`. A `*` also
+            matches slashes.
         at: the directory; by default, the current one.
         """
         return _restore([entry for entry in self.entries if _matches(entry.path, match)], at)
 
-    def _fetched(self) -> dict[str, AssetEntry]:
+    def _load_entries(self) -> dict[str, AssetEntry]:
         context = _context.current()
         if self._entries is None:
             found = context.ask("get_asset", {"asset_id": self._id})["entries"]
@@ -101,10 +101,10 @@ class Asset:
         return self._entries
 
     def __getitem__(self, path: str) -> AssetEntry:
-        return self._fetched()[path]
+        return self._load_entries()[path]
 
     def __contains__(self, path: object) -> bool:
-        return path in self._fetched()
+        return path in self._load_entries()
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Asset) and self._id == other._id
@@ -128,23 +128,23 @@ def asset(
 ) -> Asset:
     """Stores files and returns them as an asset.
 
-    entries: a path or several, relative to the directory; another Asset; or a dict from paths in
-        the asset to files, assets or entries of assets. None means all files below the directory.
+    entries: one or more paths, relative to the directory; another Asset; or a dict from paths in
+        the asset to files, assets or asset entries. None means all files under the directory.
     at: the directory; by default, the current one.
     match: only files whose path in the asset matches this pattern, with `*`, `?` and `[...]`. A `*`
-        matches slashes, too.
+        also matches slashes.
     name: a display name.
     """
     context = _context.current()
     if at is not None and isinstance(entries, Mapping):
         raise ValueError(
-            "'at' has no meaning with a dict of entries: its paths are complete or relative to the"
-            " current directory"
+            "'at' cannot be used with a dict of entries, whose paths are absolute or relative to"
+            " the current directory"
         )
     files, reused = _collect(entries, Path.cwd() if at is None else Path(at), match)
     if not files and not reused:
         raise ValueError("No files found to create asset")
-    kept: dict[str, list[Any]] = {
+    stored: dict[str, list[Any]] = {
         path: [entry.blob_key, entry.size, entry.metadata] for path, entry in reused.items()
     }
     # Start all uploads before waiting for the first reply.
@@ -153,11 +153,15 @@ def asset(
         for path, file in files.items()
     }
     for path, number in uploads.items():
-        kept[path] = [context.finish(number)["blob_key"], files[path].stat().st_size, _type(path)]
-    params: dict[str, object] = {"paths": [], "entries": dict(sorted(kept.items()))}
+        stored[path] = [
+            context.finish(number)["blob_key"],
+            files[path].stat().st_size,
+            _media_type(path),
+        ]
+    params: dict[str, object] = {"paths": [], "entries": dict(sorted(stored.items()))}
     params["metadata"] = {} if name is None else {"name": name}
-    made = context.ask("persist_asset", params)
-    _, asset_id, named, count, size = made["reference"]
+    reply = context.ask("persist_asset", params)
+    _, asset_id, named, count, size = reply["reference"]
     return Asset(asset_id, AssetMetadata(named or None, count, size))
 
 
@@ -165,7 +169,7 @@ def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, 
     """Downloads the files concurrently into the directory."""
     context = _context.current()
     base = Path.cwd() if at is None else Path(at)
-    targets = [Path(os.path.abspath(base / _checked(entry.path))) for entry in entries]
+    targets = [Path(os.path.abspath(base / _normalize(entry.path))) for entry in entries]
     numbers = [
         context.start("download_blob", {"blob_key": entry.blob_key, "target_path": str(target)})
         for entry, target in zip(entries, targets)
@@ -189,14 +193,16 @@ def _collect(
         return {path: file for path, file in sorted(inside.items()) if _matches(path, match)}, {}
     if isinstance(entries, (str, Path)):
         entries = [entries]
-        return {_inside(base, path): base / path for path in entries if (base / path).is_file()}, {}
+        return {
+            _relative_name(base, path): base / path for path in entries if (base / path).is_file()
+        }, {}
     files: dict[str, Path] = {}
     for path in entries:
         if not (base / path).is_file():
             raise FileNotFoundError(
-                f"{base / path} is not a file, so it cannot become part of an asset"
+                f"{base / path} is not a file, so it cannot be added to an asset"
             )
-        files[_inside(base, path)] = base / path
+        files[_relative_name(base, path)] = base / path
     return files, {}
 
 
@@ -208,38 +214,38 @@ def _collect_named(
     for key, value in entries.items():
         if not _matches(key, match):
             continue
-        path = _checked(key)
+        path = _normalize(key)
         if isinstance(value, Asset):
             for entry in value.entries:
-                below = _checked(f"{path}/{entry.path}")
-                reused[below] = entry._replace(path=below)
+                nested_path = _normalize(f"{path}/{entry.path}")
+                reused[nested_path] = entry._replace(path=nested_path)
         elif isinstance(value, AssetEntry):
             reused[path] = value._replace(path=path)
         elif isinstance(value, (str, Path)):
             if not Path(value).is_file():
                 raise FileNotFoundError(
-                    f"{Path(value).absolute()} is not a file, so it cannot become part of an asset"
+                    f"{Path(value).absolute()} is not a file, so it cannot be added to an asset"
                 )
             files[path] = Path(value)
         else:
             raise TypeError(
-                f"an entry of an asset is a path, an Asset or an AssetEntry, not {value!r}"
+                f"an asset entry must be a path, an Asset or an AssetEntry, not {value!r}"
             )
     return files, reused
 
 
-def _inside(base: Path, path: str | Path) -> str:
+def _relative_name(base: Path, path: str | Path) -> str:
     """Returns the path relative to base, or only the file name for a file outside of it."""
     relative = os.path.relpath(os.path.abspath(base / path), os.path.abspath(base))
     return Path(path).name if relative.startswith("..") else Path(relative).as_posix()
 
 
-def _checked(path: str) -> str:
+def _normalize(path: str) -> str:
     """Normalizes a path, and raises ValueError if it escapes the asset."""
     plain = PurePosixPath(path)
     if plain.is_absolute() or ".." in plain.parts or str(plain) == ".":
         raise ValueError(
-            f"{path!r} is not a path in an asset: it must be relative and must not lead out of it"
+            f"{path!r} is not a valid asset path: it must be relative and stay inside the asset"
         )
     return str(plain)
 
@@ -248,6 +254,6 @@ def _matches(path: str, match: str | None) -> bool:
     return match is None or fnmatch.fnmatchcase(path, match)
 
 
-def _type(path: str) -> dict[str, str]:
+def _media_type(path: str) -> dict[str, str]:
     guessed = mimetypes.guess_type(path)[0]
     return {} if guessed is None else {"type": guessed}

@@ -18,7 +18,7 @@ def passes_to_asyncio(frame: FrameType) -> bool:
 
     code = [each for each in dis.get_instructions(frame.f_code) if each.opname != "CACHE"]
     call = next(
-        (place for place, each in enumerate(code) if each.offset == frame.f_lasti), len(code)
+        (index for index, each in enumerate(code) if each.offset == frame.f_lasti), len(code)
     )
     # Other arguments.
     after = (

@@ -47,8 +47,8 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
     if cancelled.is_set():
         # The signal may have arrived while the command was starting.
         end()
-    copies = [
-        (_Copy(output, target), output)
+    copiers = [
+        (_Copier(output, target), output)
         for output, target in ((process.stdout, 1), (process.stderr, 2))
         if output is not None
     ]
@@ -56,12 +56,12 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
     if cancelled.is_set():
         return status, ""
     readers = set()
-    for copying, output in copies:
-        copying.join(1)
-        while copying.is_alive() and copying.has_more():
-            copying.join(1)
+    for copier, output in copiers:
+        copier.join(1)
+        while copier.is_alive() and copier.has_more():
+            copier.join(1)
         # Without a reader, the next write would kill them with SIGPIPE.
-        if copying.is_alive():
+        if copier.is_alive():
             reader = subprocess.Popen(
                 ["/bin/cat"],
                 stdin=output,
@@ -71,14 +71,15 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
             )
             readers.add(reader.pid)
     last = (
-        copies[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
+        copiers[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
     )
     names = ", ".join(name for pid, name in _marked_processes(mark).items() if pid not in readers)
     if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:
         # They are in a cgroup that is removed with the execution.
         if names:
             print(
-                "ended in the background, because the node limits the memory of executions:", names
+                "background processes killed because the node limits the memory of executions:",
+                names,
             )
         return status, last
     if names:
@@ -111,7 +112,7 @@ def _marked_processes(mark: int) -> dict[int, str]:
     return found
 
 
-class _Copy(threading.Thread):
+class _Copier(threading.Thread):
     """Copies from a pipe until EOF."""
 
     def __init__(self, source: IO[bytes], target: int) -> None:

@@ -56,7 +56,7 @@ class Channel:
         self._callbacks: dict[int, list[Callable[[], None]]] = {}
         self._has_reader_thread = False  # a background thread reads until no callbacks remain
         self._last = 0
-        self._answered = 0  # number of replies received
+        self._replies_received = 0  # number of replies received
         # Handles messages without an id.
         self.on_notification: Callable[[str, dict[str, Any]], None] | None = None
         self.pid = os.getpid()
@@ -107,7 +107,7 @@ class Channel:
 
     def is_idle(self) -> bool:
         """Reports whether all requests were answered and no streams were used."""
-        return self._answered == self._last and self.on_notification is None
+        return self._replies_received == self._last and self.on_notification is None
 
     def wait(self, number: int) -> object:
         """Returns the result of a request. Other replies that arrive meanwhile are buffered."""
@@ -196,7 +196,7 @@ class Channel:
                 if line:
                     reply = _json.loads(line)
                     if "id" in reply:
-                        self._answered += 1
+                        self._replies_received += 1
                         self._replies[reply["id"]] = reply
                         calls = self._callbacks.pop(reply["id"], calls)
                     elif self.on_notification is not None:

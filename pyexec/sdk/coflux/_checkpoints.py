@@ -29,10 +29,10 @@ class _Decoded:
 class Checkpoint(Generic[T]):
     """A named value that a task or workflow keeps for its next attempt.
 
-    If the function fails and has retries, loses its node, suspends itself or is rerun manually, the
-    new attempt gets what the last one has set. Each call has values of its own. A change is stored
-    within a moment, and before the attempt ends; if the node is lost, the last change may be lost
-    with it.
+    If the function is retried, loses its node, suspends itself or is rerun manually, the new
+    attempt sees the value that the previous one set. Each call has its own values. A change is
+    stored almost immediately, and always before the attempt ends; if the node is lost, the last
+    change may be lost with it.
 
     name: identifies the checkpoint within the function.
     default: what get() returns while no value is set.
@@ -40,11 +40,10 @@ class Checkpoint(Generic[T]):
 
     def __init__(self, name: str, *, default: T = None) -> None:  # type: ignore[assignment]
         if not isinstance(name, str):
-            raise TypeError(f"the name of a checkpoint is a string, not {type(name).__name__}")
+            raise TypeError(f"a checkpoint name must be a string, not {type(name).__name__}")
         if not name or name.startswith("_"):
             raise ValueError(
-                f"{name!r} cannot be the name of a checkpoint: it needs at least one character and"
-                " must not begin with '_'"
+                f"{name!r} is not a valid checkpoint name: it must not be empty or start with '_'"
             )
         self._name = name
         self._default = default
@@ -52,7 +51,7 @@ class Checkpoint(Generic[T]):
 
     @property
     def name(self) -> str:
-        """The name."""
+        """The checkpoint's name."""
         return self._name
 
     @property
@@ -108,21 +107,20 @@ class Checkpoint(Generic[T]):
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(
-            f"{self!r} belongs to the function that uses it and cannot be passed on. Pass on its"
-            " get()"
+            f"{self!r} belongs to the function that uses it and cannot be passed as a value. Pass"
+            " the result of its get() instead"
         )
 
 
 def flush() -> None:
-    """Waits until all checkpoints that were set before are stored on enough nodes to survive the
-    loss of this one.
+    """Waits until all checkpoint changes so far are replicated and would survive this node's loss.
 
     Call it before something that must not happen twice, such as a payment.
     """
     _values()
     if _context.active():
         for cursor in _active_cursors.get(get_ident(), ()):
-            if cursor.belongs():
+            if cursor.is_current():
                 cursor.send({})
         _context.current().ask("flush", {})
 
@@ -193,7 +191,7 @@ class Cursor:
             self._context.history.get_iterations().stop_collecting(self)
         return True
 
-    def belongs(self) -> bool:
+    def is_current(self) -> bool:
         """Reports whether the loop belongs to the current execution of a reused process."""
         return self._context is _context.current()
 
@@ -220,7 +218,7 @@ def _change(
 ) -> None:
     """Sends a change, or buffers it in the enclosing stream loop. sent is None for a reset."""
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
-    if cursors and cursors[-1].belongs():
+    if cursors and cursors[-1].is_current():
         cursors[-1].hold(values, name, sent)
     elif history is None:
         _send({name: sent})
@@ -282,16 +280,15 @@ def _values() -> dict[str, Any]:
     if context is not None:
         if not _context.active():
             raise RuntimeError(
-                "checkpoints can only be used in the process of the execution, not in one that it"
-                " has forked"
+                "checkpoints can only be used in the execution's own process, not in a forked child"
             )
         if not context.is_connected():
             raise RuntimeError(
-                "the execution has its result, so its checkpoints cannot change any more"
+                "the execution has already returned, so its checkpoints can no longer change"
             )
         context.require_own_step()
         return context.checkpoints
     found = _context.local().checkpoints.get(None)
     if found is None:
-        raise RuntimeError("checkpoints can only be used inside of a task or workflow")
+        raise RuntimeError("checkpoints can only be used inside a task or workflow")
     return found

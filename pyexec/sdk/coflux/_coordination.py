@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class group:
-    """Shows everything that is submitted inside `with group("name"):` as one group of the run.
+    """Groups the calls submitted inside `with group("name"):` when the run is displayed.
 
     name: the title of the group.
     """
@@ -43,15 +43,15 @@ class suspense:
     """Suspends the execution and releases its process when a wait inside `with suspense(5):` times
     out.
 
-    The function is called again from its beginning, on any node, as soon as the awaited result is
-    available. What it does before the wait should therefore be safe to repeat, and the tasks that
-    it calls memoized or cached.
+    The function restarts from the beginning, on any node, as soon as the awaited result is
+    available. The code before the wait should therefore be idempotent, and the tasks that it calls
+    should be memoized or cached.
 
-    A loop over a stream resumes after the items that it has finished. An item at which the loop is
-    left, by `break` for example, is unfinished: its checkpoint changes are rolled back, and the
-    next attempt gets it again.
+    A loop over a stream resumes after the items that it has finished. If the loop exits early, for
+    example with `break`, the current item is unfinished: its checkpoint changes are rolled back,
+    and the next attempt receives it again.
 
-    timeout: how long each wait keeps the process; None means not at all.
+    timeout: how long each wait may hold the process; None suspends immediately.
     """
 
     def __init__(self, timeout: Duration | None = None) -> None:
@@ -67,12 +67,12 @@ class suspense:
 
 
 def suspend(delay: Duration | datetime | None = None) -> NoReturn:
-    """Releases the process now, and restarts the function from its beginning in a new attempt.
+    """Releases the process now, and restarts the function from the beginning in a new attempt.
 
     To continue on the next line, use sleep().
 
-    delay: the time until then, or the datetime of the new start. One without a time zone is local
-        time.
+    delay: how long to wait before the restart, or the datetime of the restart. A naive datetime is
+        in local time.
     """
     context = _context.current()
     execute_after = after = None
@@ -92,12 +92,12 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
 
 
 def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, list[H]]:
-    """Waits for the first of several handles that ends. Returns that one and a list of the others.
+    """Waits for the first of several handles to finish, and returns it and a list of the others.
 
-    If several have ended, the first one in the list wins. Its result() returns or raises at once.
+    If several have finished, the first one in the list wins. Its result() does not block.
 
     handles: executions and inputs.
-    cancel_remaining: whether to cancel the others that have not ended.
+    cancel_remaining: whether to cancel the others that have not finished.
     """
     handles = _handles.as_list(handles)
     if not handles:
@@ -121,7 +121,7 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
 
 
 def cancel(handles: Sequence[Handle[Any]]) -> None:
-    """Cancels several executions and inputs in one step. Those that have ended are skipped.
+    """Cancels several executions and inputs in one step. Finished ones are skipped.
 
     handles: executions and inputs.
     """

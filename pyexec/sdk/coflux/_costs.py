@@ -7,11 +7,11 @@ import dataclasses
 
 @dataclasses.dataclass(frozen=True)
 class Cost:
-    """The resource usage of the finished attempts of one workflow, task, person, label or node.
+    """The resource usage of the finished attempts of one workflow, task, user, label or node.
 
     Sizes are in bytes.
 
-    name: the name of the group. It is empty for runs without a person or label.
+    name: the name of the group. It is empty for runs without a user or label.
     runs: the number of runs.
     attempts: the number of attempts of their steps.
     out_of_memory: how many of these ran out of memory.
@@ -19,8 +19,8 @@ class Cost:
     memory_median: the median of the peak memory in each run.
     memory_highest: the highest peak memory of any attempt.
     exact: whether memory_highest is exact. Otherwise it is a lower bound.
-    memory_trend: by how many percent the later half of the runs used more memory than the earlier
-        half; None for fewer than six runs.
+    memory_trend: the change in memory usage from the earlier half of the runs to the later half, in
+        percent; None for fewer than six runs.
     memory_mib_seconds: the sum of each attempt's peak memory times its duration.
     read: the bytes read.
     written: the bytes written.

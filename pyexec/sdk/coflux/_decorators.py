@@ -52,16 +52,15 @@ def _optional_parentheses(configured: Callable[O, Decorator]) -> Decorators[O]:
 
 
 _NO_CALLER = (
-    "same_node is for tasks: a workflow may be submitted, and then it has no caller on whose node"
-    " it could run"
+    "same_node is only for tasks: a submitted workflow has no caller whose node it could share"
 )
 
 # Advice for options of other workflow engines.
 _FOREIGN_OPTIONS = {
-    "retry_delay_seconds": "write retries=Retries(3, backoff=(10, 10))",
-    "log_prints": "leave it out, as all that is printed is in the log",
+    "retry_delay_seconds": "use retries=Retries(3, backoff=(10, 10))",
+    "log_prints": "omit it, because all printed output is logged",
     "cache_policy": (
-        "write cache=True, or cache=Cache(code=True) to forget results when the code changes"
+        "use cache=True, or cache=Cache(code=True) to invalidate results when the code changes"
     ),
     "description": "write a docstring",
 }
@@ -106,52 +105,52 @@ def task(
 ) -> Decorator:
     """Makes a function a task: a step that workflows and other tasks can call.
 
-    Write `@task`, or give options: `@task(retries=3)`. In a run, each call has a process of its
-    own, on any node that serves the module.
+    Use it as `@task`, or with options: `@task(retries=3)`. In a run, each call gets its own
+    process, on any node that serves the module.
 
-    name: the name of the task; by default, that of the function.
+    name: the name of the task; by default, the function's name.
     wait: parameters whose executions must have finished before the task starts; True means all of
         them.
-    cache: use an earlier result of equal arguments, if it is at most this old; True means of any
-        age.
-    retries: how often the task is retried, immediately, after a failure; True means forever, with
-        pauses of 1 to 60 seconds. For finer control, pass Retries.
-    recurrent: run the task again each time that it returns None.
-    defer: of the calls that wait to start, run only the newest one.
+    cache: reuse the result of an earlier call with equal arguments, if it is at most this old; True
+        means any age.
+    retries: how many times the task is retried, immediately, after a failure; True means forever,
+        with a backoff of 1 to 60 seconds. For finer control, pass Retries.
+    recurrent: run the task again whenever it returns None.
+    defer: if several calls are waiting to start, run only the newest one.
     delay: the time before the start, and between recurrences.
-    memo: within a run, calls with equal arguments share one result. Names say which arguments have
-        to be equal, False switches off what the workflow has set.
-    requires: tags that the node has to provide.
-    same_node: run it on the node that runs its caller, for example because the caller has left
-        files there. It waits for a free slot on that node, and is lost if the node is lost before
-        it starts.
-    timeout: the time after which an attempt is ended; 0 means never.
-    concurrency: how many calls may run at once in the workspace, for each name that the task needs:
-        `{"warehouse": 3}`. All tasks and workflows that need a name share its limit.
-        `{"customer:{customer_id}": 1}` has a limit for each value of the parameter customer_id.
-    rate: a rate limit on starts, for each name: `{"api": "10/m"}` or `{"api": "100/15m"}`, with s,
-        m, h or d. Names work as for concurrency.
+    memo: within a run, calls with equal arguments share one result. Names selects the arguments
+        that must be equal; False overrides the workflow's setting.
+    requires: tags that the node must provide.
+    same_node: run the task on its caller's node, for example because the caller has left files
+        there. It waits for a free slot on that node, and is lost if the node is lost before it
+        starts.
+    timeout: the time after which an attempt is terminated; 0 means no timeout.
+    concurrency: named limits on the number of concurrent calls in the workspace:
+        `{"warehouse": 3}`. All tasks and workflows that use a name share its limit.
+        `{"customer:{customer_id}": 1}` is a separate limit for each value of the parameter
+        customer_id.
+    rate: named rate limits on starts: `{"api": "10/m"}` or `{"api": "100/15m"}`, with s, m, h or d.
+        Names work as for concurrency.
     needs: the resources that an execution reserves on its node, for example
-        `{"gpu": 1, "memory": "8G"}`. It starts where they are free. `{"gpu": 0.5}` shares a GPU
-        with another one. memory is also the limit of what it may use, unless limits says otherwise.
-    limits: what each process of the task may use, for example
+        `{"gpu": 1, "memory": "8G"}`. It starts on a node where they are available. `{"gpu": 0.5}`
+        shares a GPU with another execution. memory is also the memory limit, unless limits
+        overrides it.
+    limits: resource limits for each process of the task, for example
         `{"memory": "2G", "cpu": 60, "files": 1024}`. cpu is seconds of CPU time.
-    linger: the time for which threads and exit handlers may continue after the function has
-        returned, at least 5 seconds and at most until the timeout. By default, the node's --linger
-        applies.
+    linger: how long threads and exit handlers may continue after the function has returned, at
+        least 5 seconds and at most until the timeout. By default, the node's --linger applies.
     restart: whether a durable workflow calls the task again when its node or process is lost. With
-        False, the workflow gets ExecutionAbandoned or ExecutionCrashed, and a loss is not retried
-        either.
-    lease: the time for which the task may continue while its node is out of contact, before it is
-        killed and abandoned. 0 means ten seconds if another attempt would follow, otherwise an
-        hour. In its first five seconds, a task always has ten seconds.
-    secrets: names of secrets that the function finds in os.environ. 'coflux secrets set' stores
+        False, the workflow gets ExecutionAbandoned or ExecutionCrashed, and retries do not apply to
+        the loss.
+    lease: how long the task may continue while its node is disconnected, before it is killed and
+        abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour. In its
+        first five seconds, a task always has ten seconds.
+    secrets: names of secrets to provide to the function in os.environ. 'coflux secrets set' stores
         them in the mesh.
     reuse_process: run consecutive calls in the same process, which is much faster for short calls,
-        and preserves module state: connections, models, caches, and also leaks. A number says how
-        many calls a process runs at most; True means 10,000. A call that fails ends its process.
-    streams: how far its streams may be ahead of their readers, and for how long they may have no
-        new item, for example `Streams(buffer=50)`.
+        and preserves module state: connections, models, caches, and also leaks. A number is the
+        maximum number of calls per process; True means 10,000. A process exits after a failed call.
+    streams: the buffer size and idle timeout of its streams, for example `Streams(buffer=50)`.
     """
     options = dict(
         wait=wait,
@@ -221,75 +220,74 @@ def workflow(
     share: Names = (),
     reuse_process: bool | int = False,
 ) -> Decorator:
-    """Makes a function a workflow: something that can be started from outside.
+    """Makes a function a workflow: an entry point that can be submitted as a run.
 
-    Write `@workflow`, or give options: `@workflow(durable=True)`. A call from a task or another
-    workflow starts a run of its own.
+    Use it as `@workflow`, or with options: `@workflow(durable=True)`. A call from a task or another
+    workflow starts a separate run.
 
-    name: the name of the workflow; by default, that of the function. To be submitted, it needs a
-        name of letters, digits, _ and -.
+    name: the name of the workflow; by default, the function's name. To be submitted, it must
+        contain only letters, digits, _ and -.
     wait: parameters whose executions must have finished before the workflow starts; True means all
         of them.
-    cache: use an earlier result of equal arguments, if it is at most this old; True means of any
-        age.
-    retries: how often the workflow is retried, immediately, after a failure; True means forever,
-        with pauses of 1 to 60 seconds.
-    recurrent: run the workflow again each time that it returns None.
-    defer: of the runs that wait to start, run only the newest one.
+    cache: reuse the result of an earlier call with equal arguments, if it is at most this old; True
+        means any age.
+    retries: how many times the workflow is retried, immediately, after a failure; True means
+        forever, with a backoff of 1 to 60 seconds.
+    recurrent: run the workflow again whenever it returns None.
+    defer: if several runs are waiting to start, run only the newest one.
     delay: the time before the start, and between recurrences.
-    memo: whether calls with equal arguments share one result in the run, unless a task says
-        otherwise.
-    requires: tags that the node has to provide.
-    timeout: the time after which an attempt is ended; 0 means never.
-    concurrency: how many may run at once, for each name that the workflow needs, as for a task.
-    rate: a rate limit on starts, for each name, as for a task.
+    memo: whether calls with equal arguments share one result in the run, unless a task overrides
+        it.
+    requires: tags that the node must provide.
+    timeout: the time after which an attempt is terminated; 0 means no timeout.
+    concurrency: named limits on the number of concurrent calls, as for a task.
+    rate: named rate limits on starts, as for a task.
     needs: the resources that an execution reserves on its node, as for a task.
-    limits: what each process may use, as for a task.
-    linger: the time for which threads and exit handlers may continue after the function has
-        returned, as for a task.
-    durable: when the node or process of the workflow is lost, call it again on another node. Each
-        of its calls then finds the result of the same call before the loss, so completed steps are
-        not run again. Three losses in a row without another completed step end the run. The same
-        holds for what it calls, except for tasks with restart=False.
+    limits: resource limits for each process, as for a task.
+    linger: how long threads and exit handlers may continue after the function has returned, as for
+        a task.
+    durable: when the node or process of the workflow is lost, call it again on another node. Its
+        calls then return the results from before the loss, so completed steps do not run again. The
+        run fails after three consecutive losses without a newly completed step. The same applies to
+        everything it calls, except tasks with restart=False.
     strict: fail a durable run that is not deterministic, before it starts a new call in place of an
         earlier one. Without it, the run continues and gets a warning. Failures that the workflow
         has handled also stay failures when it is retried or rerun.
-    lease: the time for which it may continue while its node is out of contact, as for a task.
-    priority: from 0 to 9, 5 if not given. Runs with a higher priority start first, and so does all
-        that they call. A submission or a schedule can give another one. A workflow that is called
-        from a run has the priority of that run.
-    secrets: names of secrets that the function finds in os.environ, as for a task.
-    streams: how far its streams may be ahead of their readers, as for a task.
-    schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily", or
-        in working days: "last working day at 18:00".
-    every: the interval at which it starts by itself, instead of a schedule, such as "15m".
+    lease: how long the workflow may continue while its node is disconnected, as for a task.
+    priority: from 0 to 9; the default is 5. Runs with a higher priority start first, and so do
+        their steps. A submission or a schedule can override it. A workflow that is called from a
+        run inherits that run's priority.
+    secrets: names of secrets to provide to the function in os.environ, as for a task.
+    streams: the buffer size and idle timeout of its streams, as for a task.
+    schedule: when to start the workflow automatically, as a cron expression: "0 2 * * *" or
+        "@daily", or in working days: "last working day at 18:00".
+    every: a fixed interval to use instead of a schedule, such as "15m".
     timezone: the time zone of the schedule, or of the trigger's `expect=`, for example
-        "Europe/Berlin"; UTC if not given.
-    calendar: the name of a calendar ('coflux calendars set'), so that the schedule starts it, or
-        its trigger expects something, only on working days.
-    free_day: what becomes of a due time on a free day: "skip" it (the default), or start on the
-        working day "before" or "after".
+        "Europe/Berlin"; the default is UTC.
+    calendar: the name of a calendar ('coflux calendars set'), which restricts the schedule, or the
+        trigger's `expect=`, to working days.
+    free_day: what to do when a start falls on a non-working day: "skip" it (the default), or start
+        on the working day "before" or "after".
     overlap: what happens if the previous run has not finished: "skip" this one (the default),
         "queue" it, "cancel" the previous one, or "allow" both.
-    catch_up: how old the latest missed start may be to be made up for after an outage, one hour if
-        not given; "all" makes up for each.
-    jitter: the longest time by which a start may be late, so that schedules do not all start in one
+    catch_up: the maximum age of the latest missed start that is still run after an outage. The
+        default is one hour; "all" runs every missed start.
+    jitter: the maximum delay added to a start, so that schedules do not all start in the same
         second.
-    on: what starts the workflow when something happens: `new_files(...)`, `new_mail(...)`,
-        `new_rows(...)`, `finished(...)`, or a function with `@trigger`. The first parameter gets
-        what is new.
-    late_after: how long after its planned time a run has to have started. If it has not, alerts for
-        'not-started' say so.
-    deadline: how long after its planned time a run has to have finished. If it has not, alerts for
-        'not-finished' say so.
+    on: the trigger that starts the workflow: `new_files(...)`, `new_mail(...)`, `new_rows(...)`,
+        `finished(...)`, or a function with `@trigger`. The first parameter receives the event.
+    late_after: how long after its planned time a run must have started. Otherwise, 'not-started'
+        alerts fire.
+    deadline: how long after its planned time a run must have finished. Otherwise, 'not-finished'
+        alerts fire.
     on_failure: the workflow that is run when a run has failed after all retries: its name, or
         "module/name". Its argument is the notification that alerts send, a dict.
-    share: the groups of people who may start the workflow at the desk (self-service forms). A token
+    share: the user groups that may start the workflow at the desk (self-service forms). A token
         with the role desk:office is in the group "office".
     reuse_process: run consecutive calls in the same process, as for a task.
     """
     if memo is not None and not isinstance(memo, bool):
-        raise TypeError(f"memo of a workflow is True or False, not {memo!r}")
+        raise TypeError(f"a workflow's memo must be True or False, not {memo!r}")
     if strict and not durable:
         raise TypeError("strict=True checks the replay of a durable workflow: add durable=True")
     options = dict(
@@ -318,7 +316,7 @@ def workflow(
     plan = _schedules.parse(
         schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day
     )
-    watched = (late_after, deadline, on_failure)
+    alerting = (late_after, deadline, on_failure)
     decorator = _decorator(
         "workflow",
         name,
@@ -329,7 +327,7 @@ def workflow(
         secrets,
         plan,
         (concurrency, rate),
-        watched,
+        alerting,
         needs,
         reuse_process,
         share,
@@ -355,12 +353,12 @@ def stub(
 ) -> Decorator:
     """Declares a task or workflow of another module, which need not be installed here.
 
-    The function that it decorates has the parameters. Its body runs only outside of a run, for
-    example in tests. A task is called with the options that the stub has, not with its own. A
-    workflow is called with those that it is registered with, except those given here.
+    The decorated function declares the parameters. Its body runs only outside of a run, for example
+    in tests. A task is called with the stub's options, not with its own. A workflow is called with
+    its registered options, except for those given here.
 
     module: the module that defines it, for example "shop.flows".
-    name: its name there, if not that of the function.
+    name: its name in that module, if different from the function's name.
     type: "task" or "workflow".
     wait: as for a task.
     cache: as for a task.
@@ -370,12 +368,12 @@ def stub(
     delay: as for a task.
     memo: as for a task.
     restart: as for a task.
-    same_node: as for a task. A workflow cannot have it.
+    same_node: as for a task. Not allowed for workflows.
     """
     if not isinstance(module, str):
         raise TypeError(f"stub needs the name of the target's module, not {module!r}")
     if type not in ("task", "workflow"):
-        raise ValueError(f"the type of a stub is 'task' or 'workflow', not {type!r}")
+        raise ValueError(f"the type of a stub must be 'task' or 'workflow', not {type!r}")
     if same_node and type == "workflow":
         raise TypeError(_NO_CALLER)
     options = dict(
@@ -402,7 +400,7 @@ def _decorator(
     secrets: Names = (),
     schedule: dict[str, object] | None = None,
     shared: tuple[Concurrency | None, Rates | None] = (None, None),
-    watched: tuple[object, object, object] = (None, None, None),
+    alerting: tuple[object, object, object] = (None, None, None),
     needs: Needs | None = None,
     reuse: bool | int = False,
     share: Names = (),
@@ -425,7 +423,7 @@ def _decorator(
             groups,
             bool(strict),
         )
-        target.schedule, target.watch = schedule, _schedules.watch(*watched, target.module)
+        target.schedule, target.watch = schedule, _schedules.watch(*alerting, target.module)
         target.shared = (
             [] if target.refusal else _limits.shared(*shared, target.parameters, target.name)
         )

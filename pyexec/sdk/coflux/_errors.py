@@ -1,14 +1,10 @@
 """The exceptions that a failed wait raises.
 
-Exception
- +-- ExecutionError            the callee raised; also of the exception's class, if importable
- +-- ExecutionTerminated       the callee ended without a value or an error of its own
- |    +-- ExecutionCancelled
- |    +-- ExecutionTimeout
- |    +-- ExecutionAbandoned
- |    +-- ExecutionCrashed    its process ended before the function did
- |    +-- StreamSuperseded    the recurrent callee has begun another stream
- +-- InputDismissed            the person who was asked declined to answer
+Exception +-- ExecutionError            the callee raised; also of the exception's class, if
+ importable +-- ExecutionTerminated       the callee ended without a value or an error of its own |
+ +-- ExecutionCancelled |    +-- ExecutionTimeout |    +-- ExecutionAbandoned |    +--
+ ExecutionCrashed    its process ended before the function did |    +-- StreamSuperseded    the
+ recurrent callee has begun another stream +-- InputDismissed            the user declined to answer
 """
 
 from __future__ import annotations
@@ -25,11 +21,11 @@ if TYPE_CHECKING:
 
 
 class ExecutionError(Exception):
-    """The execution that was waited for raised an exception.
+    """The awaited execution raised an exception.
 
-    If the exception's own class can be imported, the error is of that class, too, so
-    `except ValueError` catches it. error_type has the name of the class, and error_message the
-    text.
+    If the exception's own class can be imported, the error is also an instance of that class, so
+    `except ValueError` catches it. error_type is the name of the class, and error_message is the
+    message.
     """
 
     def __init__(self, error_type: str, error_message: str) -> None:
@@ -89,7 +85,7 @@ class StreamSuperseded(ExecutionTerminated):
 
 
 class InputDismissed(Exception):
-    """The person who was asked declined to answer."""
+    """The user declined to answer."""
 
     def __init__(self, message: str = "input was dismissed") -> None:
         super().__init__(message)

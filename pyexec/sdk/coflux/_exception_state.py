@@ -26,10 +26,10 @@ def reduced(exc: BaseException) -> tuple[Any, ...]:
 def _revived(
     kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]
 ) -> BaseException:
-    made = revive(kind, arguments, attributes)
-    if made is None:
-        raise TypeError(f"{kind.__qualname__} cannot be made of {arguments!r}")
-    return made
+    instance = revive(kind, arguments, attributes)
+    if instance is None:
+        raise TypeError(f"{kind.__qualname__} cannot be rebuilt from {arguments!r}")
+    return instance
 
 
 # Stored pickles refer to it as coflux._failures._revived.
@@ -83,21 +83,21 @@ def revive(
     """Creates an exception without calling its __init__, whose signature may differ from args."""
     built_in: Any = _builtin_base(kind)
     try:
-        made = _new(built_in, kind, arguments)
+        instance = _new(built_in, kind, arguments)
         try:
-            built_in.__init__(made, *arguments)
+            built_in.__init__(instance, *arguments)
         except TypeError:  # such as UnicodeDecodeError without its arguments
             pass
     except Exception:
         return None
-    if not made.args:
+    if not instance.args:
         attributes = {"args": arguments, **attributes}
     for name, value in attributes.items():
         try:
-            BaseException.__setattr__(made, name, value)  # frozen dataclasses refuse setattr
+            BaseException.__setattr__(instance, name, value)  # frozen dataclasses refuse setattr
         except Exception:
             pass  # a read-only property
-    return made
+    return instance
 
 
 def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:

@@ -124,7 +124,7 @@ def text(exc: BaseException) -> str:
 
 
 def pack(exc: BaseException) -> str:
-    """Encodes those arguments and attributes of an exception that are picklable and fit."""
+    """Encodes an exception's arguments and attributes, if they are picklable and small enough."""
     if is_native(type(exc)):
         return _encode(((_Shortened(exc),), {}))
     arguments, attributes = parts(exc)
@@ -213,8 +213,8 @@ def _nested(
     error_type: str, message: str, arguments: tuple[Any, ...], attributes: dict[str, Any]
 ) -> BaseException:
     kind = _errors.resolve(error_type)
-    made = None if kind is None else revive(kind, arguments, attributes)
-    return made or _errors.ExecutionError(error_type, message)
+    instance = None if kind is None else revive(kind, arguments, attributes)
+    return instance or _errors.ExecutionError(error_type, message)
 
 
 def unpack(packed: str | None, message: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
@@ -284,11 +284,11 @@ def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> B
     if len(arguments) == 1 and isinstance(arguments[0], original) and is_native(original):
         return arguments[0]
     kind = combined(error_type, original)
-    made = None if kind is None else revive(kind, arguments, attributes)
-    if made is None:
+    instance = None if kind is None else revive(kind, arguments, attributes)
+    if instance is None:
         return revive(original, arguments, attributes)
-    vars(made)["_coflux_message"] = error_message
-    return made
+    vars(instance)["_coflux_message"] = error_message
+    return instance
 
 
 def combined(error_type: str, original: type[BaseException]) -> type[BaseException] | None:

@@ -30,12 +30,12 @@ else:
 class File(_Path):
     """A path whose file is transferred with its content and name.
 
-    A parameter that is annotated with it takes a file from the web UI, the command line or a
-    client, or an asset with one file. `File("report.pdf")` passes a file of your own to a task, or
-    returns it. The receiver gets a copy on its own machine, which is removed when its execution
-    ends. Paths derived from it, such as `sales.with_suffix(".pdf")`, are plain paths.
+    A parameter annotated with File accepts a file from the web UI, the command line or a client, or
+    an asset with one file. `File("report.pdf")` passes a file of your own to a task, or returns it.
+    The receiver gets a copy on its own machine, which is removed when its execution ends. Paths
+    derived from it, such as `sales.with_suffix(".pdf")`, are plain paths.
 
-    `Annotated[File, ".xlsx", ".csv"]` takes only files whose names have one of these suffixes.
+    `Annotated[File, ".xlsx", ".csv"]` accepts only files whose names have one of these suffixes.
     """
 
     # The uploaded asset, and the file's stat at that time.
@@ -77,14 +77,14 @@ class File(_Path):
         not empty.
 
         Headings are found in any case and order, below a title, and on the first visible sheet that
-        has them. Without `types`, a CSV gives strings such as "2,50", and a workbook gives numbers
-        and dates too. An empty cell is None. A file that cannot be read correctly raises a
-        ValueError with the cause and the row. Doubtful data is logged as a warning. The desk shows
-        both to the sender. Workbooks need the package openpyxl.
+        has them. Without `types`, a CSV yields strings such as "2,50", and a workbook also yields
+        numbers and dates. An empty cell is None. A file that cannot be read correctly raises a
+        ValueError with the cause and the row. Questionable data is logged as a warning. The desk
+        shows both to the sender. Workbooks require the openpyxl package.
 
         columns: the headings.
         sheet: the name of the sheet to read, even if it is hidden. A CSV ignores it.
-        hidden: False leaves out hidden and filtered rows. True reads them, and a hidden sheet if no
+        hidden: False skips hidden and filtered rows. True reads them, and a hidden sheet if no
             visible one has the columns. None reads the rows with a warning.
         encoding: the encoding of a CSV that is not Unicode, such as "cp1250".
         types: for each column to convert, Decimal, float, int, date, datetime, time, bool, str, or
@@ -124,7 +124,7 @@ def to_asset(file: File) -> Asset:
     """Returns an asset with the file's current content."""
     if not file.is_file():
         raise FileNotFoundError(
-            f"{file.absolute()} is not a file, so it cannot be passed on as a File"
+            f"{file.absolute()} is not a file, so it cannot be passed as a File"
         )
     upload, now = uploader.get() or _upload, _state(file)
     if file._kept is not None and file._kept[1] == now and upload is _upload:
@@ -143,7 +143,9 @@ def _state(file: File) -> tuple[int, ...]:
 def fetch(source: Asset) -> File:
     """Downloads the only file of an asset into a new directory."""
     if source.metadata.total_count != 1:
-        raise ValueError(f"the asset has {source.metadata.total_count} files, and a File is one")
+        raise ValueError(
+            f"the asset has {source.metadata.total_count} files, but a File needs exactly one"
+        )
     entry = source.entries[0]
     directory = tempfile.mkdtemp(
         prefix=FILE_PREFIX, dir=None if _context.active() else _local_directory().name

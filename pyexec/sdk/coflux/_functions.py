@@ -17,8 +17,8 @@ def reduced(fn: FunctionType) -> tuple[Any, ...] | None:
         return None
     if fn.__module__ in (None, "__main__"):
         raise TypeError(
-            f"the function {fn.__qualname__} is in a script, and other processes cannot import"
-            " that: define it in a module"
+            f"the function {fn.__qualname__} is defined in a script, which other processes cannot"
+            " import: define it in a module"
         )
     names = fn.__module__, fn.__qualname__, len(fn.__closure__ or ())
     state = (
@@ -51,7 +51,7 @@ def _made(
     if version != sys.version_info[:2]:
         there, here = (".".join(map(str, numbers)) for numbers in (version, sys.version_info[:2]))
         raise ValueError(
-            f"the function {name} comes from Python {there}, and here is Python {here}: define it"
+            f"the function {name} comes from Python {there}, but this is Python {here}: define it"
             " with def at the top level of a module"
         )
     __import__(module)

@@ -29,7 +29,7 @@ class Handle(Generic[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP API show it."""
+        """The id, as shown by the command line and the HTTP API."""
         raise NotImplementedError
 
     @property
@@ -73,11 +73,11 @@ class Handle(Generic[T_co]):
         def poll(self, timeout: Duration | None = None, *, default: D) -> T_co | D: ...
 
     def poll(self, timeout: Duration | None = None, default: Any = None) -> Any:
-        """Returns the value if there is one in time, and otherwise the default.
+        """Returns the value if it is available within the timeout, and otherwise the default.
 
         Raises the execution's exception if it has failed.
 
-        timeout: how long to wait; None or 0 means not at all.
+        timeout: how long to wait; None or 0 does not wait.
         default: what to return if there is no value yet.
         """
         context = _context.current()
@@ -105,14 +105,14 @@ class Handle(Generic[T_co]):
     def _condition(self) -> NoReturn:
         """Raises a helpful error when concurrent.futures.wait or as_completed gets a handle."""
         raise TypeError(
-            "concurrent.futures waits for its own futures alone: use coflux.select(handles) for"
+            "concurrent.futures can only wait for its own futures: use coflux.select(handles) for"
             " handles, or asyncio.as_completed"
         )
 
     def add_done_callback(self, fn: object, *, context: object = None) -> NoReturn:
         """Raises a helpful error when asyncio.wait gets a handle."""
         raise TypeError(
-            "asyncio.wait takes tasks: give it asyncio.ensure_future(handle) for each handle"
+            "asyncio.wait takes tasks: pass asyncio.ensure_future(handle) for each handle"
         )
 
     def __eq__(self, other: object) -> bool:
@@ -132,7 +132,7 @@ class Handle(Generic[T_co]):
             if name.startswith("_"):  # libraries probe for these
                 raise AttributeError(name)
             raise AttributeError(
-                f"{self!r} is a handle, not the value itself: call its result() and take {name!r}"
+                f"{self!r} is a handle, not the value itself: call its result() and read {name!r}"
                 " from that"
             )
 
@@ -155,7 +155,7 @@ for _operation in (
 
 
 class Execution(Handle[T_co]):
-    """A call that was submitted: the handle that submit() of a task or workflow returns."""
+    """A submitted call: the handle that submit() of a task or workflow returns."""
 
     _kind = "execution"
 
@@ -174,7 +174,7 @@ class Execution(Handle[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP API show it."""
+        """The id, as shown by the command line and the HTTP API."""
         if self._id is None:
             assert self._submission is not None
             self._id = self._submission.execution_id()
@@ -205,11 +205,11 @@ class Execution(Handle[T_co]):
 
 
 class Input(Handle[T_co]):
-    """A question that was asked: the handle that submit() of a prompt returns.
+    """A submitted question: the handle that submit() of a prompt returns.
 
     Its result is the answer.
 
-    A parameter with the annotation `Input[Model]` gets answers as objects of that model.
+    A parameter with the annotation `Input[Model]` receives answers as instances of that model.
     """
 
     _kind = "input"
@@ -221,7 +221,7 @@ class Input(Handle[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP API show it."""
+        """The id, as shown by the command line and the HTTP API."""
         return self._id
 
     @property
@@ -258,7 +258,7 @@ def cancel(names: list[tuple[str, str]]) -> None:
 
 def as_list(handles: Sequence[H]) -> list[H]:
     if isinstance(handles, Handle):
-        raise TypeError("a sequence of handles is wanted: write [handle] for one alone")
+        raise TypeError("expected a sequence of handles: use [handle] for a single one")
     return list(handles)
 
 
@@ -266,7 +266,7 @@ def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
     """Returns the keys of the handles. All are type-checked before any id is waited for."""
     for handle in handles:
         if not isinstance(handle, Handle):
-            raise TypeError(f"handles are executions and inputs, not {type(handle).__name__}")
+            raise TypeError(f"handles must be executions or inputs, not {type(handle).__name__}")
     return [handle._key for handle in handles]
 
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     Functions: TypeAlias = tuple[Callable[[object], bytes], Callable[[bytes], Any]]
 
 
-def _refuse(value: object) -> object:
+def _reject(value: object) -> object:
     raise TypeError(f"{type(value).__name__} is not JSON")
 
 
@@ -35,9 +35,9 @@ class _Scan:
 def _build() -> Functions:
     from _json import encode_basestring, encode_basestring_ascii, make_encoder, make_scanner
 
-    plain = make_encoder(None, _refuse, encode_basestring, None, ":", ",", False, False, False)
+    plain = make_encoder(None, _reject, encode_basestring, None, ":", ",", False, False, False)
     ascii_only = make_encoder(
-        None, _refuse, encode_basestring_ascii, None, ":", ",", False, False, False
+        None, _reject, encode_basestring_ascii, None, ":", ",", False, False, False
     )
     scan = make_scanner(_Scan)  # type: ignore[arg-type]
 
@@ -55,7 +55,7 @@ def _build() -> Functions:
         except StopIteration:
             end = -1
         if end != len(text):
-            raise ValueError("not a JSON text")
+            raise ValueError("invalid JSON")
         return value
 
     sample = {"a": [1, 2.5, True, None, "\u00e9\n"], "b": {}}
@@ -63,7 +63,7 @@ def _build() -> Functions:
         dumps(sample) != '{"a":[1,2.5,true,null,"\u00e9\\n"],"b":{}}'.encode()
         or loads(dumps(sample)) != sample
     ):
-        raise ImportError("the C parts of json differ")
+        raise ImportError("the C accelerators of json behave differently")
     return dumps, loads
 
 

@@ -9,16 +9,15 @@ def label(**labels: object) -> None:
     """Adds searchable labels to the run: `label(customer=4711)`.
 
     In the web UI and with `coflux runs list`, the query `label:customer=4711` finds the run.
-    Workflows that it calls from then on have the same labels. Outside of a run, nothing happens.
+    Workflows that the run calls afterwards inherit the labels. Outside of a run, nothing happens.
 
-    labels: a name and a value each. The value is stored as a string; None removes the label.
+    labels: names and values. Values are stored as strings; None removes the label.
     """
     if _context.active():
         _context.current().ask("label", {"labels": encode_labels(labels)})
     elif _context.entered() is not None:
         raise RuntimeError(
-            "labels can only be given in the process of the execution, not in one that it has"
-            " forked"
+            "labels can only be set in the execution's own process, not in a forked child"
         )
     else:
         encode_labels(labels)  # validate outside of a run, too
@@ -33,8 +32,8 @@ def encode_labels(labels: dict[str, object]) -> dict[str, str]:
             not text or len(text.encode(errors="replace")) > 200 or not text.isprintable()
         ):
             raise ValueError(
-                f"the label {name} cannot be {value!r}: it is one line of at most 200 bytes. None"
-                " takes it away"
+                f"the label {name} cannot be {value!r}: it must be one line of at most 200 bytes."
+                " Use None to remove it"
             )
         out[name] = text
     return out

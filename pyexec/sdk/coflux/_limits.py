@@ -36,7 +36,7 @@ def parse(limits: object) -> dict[str, int]:
     parsed = {}
     for name, value in limits.items():
         if name not in _MINIMUM:
-            raise ValueError(f"there is no limit {name!r}: the limits are memory, cpu and files")
+            raise ValueError(f"unknown limit {name!r}: valid limits are memory, cpu and files")
         if name == "cpu" and (isinstance(value, str) or hasattr(value, "total_seconds")):
             value = -(-milliseconds("limits: 'cpu'", value) // 1000)  # Linux counts whole seconds
         parsed[name] = _amount("limits", name, value)
@@ -47,11 +47,11 @@ def _amount(option: str, name: str, value: object) -> int:
     number = _bytes(value) if name == "memory" and isinstance(value, str) else value
     if not isinstance(number, int) or isinstance(number, bool):
         raise ValueError(
-            f"{option}: {name!r} cannot be {value!r}. Give a whole number"
+            f"{option}: {name!r} cannot be {value!r}. Use an integer"
             + (", or a size such as '200M' or '2G'" if name == "memory" else "")
         )
     if number < _MINIMUM[name]:
-        raise ValueError(f"{option}: {name!r} cannot be {value!r}. Give at least {_MINIMUM[name]}")
+        raise ValueError(f"{option}: {name!r} cannot be {value!r}. The minimum is {_MINIMUM[name]}")
     return number
 
 
@@ -72,7 +72,8 @@ def resources(needs: object) -> dict[str, int | float]:
             or not name.replace("-", "_").isidentifier()
         ):
             raise ValueError(
-                f"needs: {name!r} cannot be a resource. Use 1 to 20 letters, digits, _ and -"
+                f"needs: {name!r} is not a valid resource name. Use 1 to 20 letters, digits, _ and"
+                " -"
             )
         if name == "memory":
             parsed[name] = _amount("needs", name, value)
@@ -82,12 +83,10 @@ def resources(needs: object) -> dict[str, int | float]:
             or isinstance(value, bool)
             or not 0.001 <= value < 1e9
         ):
-            raise ValueError(
-                f"needs: {name!r} cannot be {value!r}. Give a number of at least 0.001"
-            )
+            raise ValueError(f"needs: {name!r} cannot be {value!r}. Use a number of at least 0.001")
         if name == "gpu" and value > 1 and value != int(value):
             raise ValueError(
-                f"needs: 'gpu' cannot be {value!r}. Give a whole number, or a part of one GPU such"
+                f"needs: 'gpu' cannot be {value!r}. Use an integer, or a fraction of one GPU such"
                 " as 0.5"
             )
         parsed[name] = value
@@ -115,7 +114,7 @@ def shared(
         for name, limit in given.items():
             if not isinstance(name, str) or not 0 < len(name) <= 100 or not name.isprintable():
                 raise ValueError(
-                    f"{option}: {name!r} cannot be a name. Use a string of 1 to 100 printable"
+                    f"{option}: {name!r} is not a valid name. Use a string of 1 to 100 printable"
                     " characters"
                 )
             bound: dict[str, object] = (
@@ -137,7 +136,7 @@ def shared(
 def _number(name: str, limit: object) -> int:
     if not isinstance(limit, int) or isinstance(limit, bool) or limit < 1:
         raise ValueError(
-            f"concurrency: {name!r} cannot be limited to {limit!r}. Give a whole number from 1"
+            f"concurrency: {name!r} cannot be limited to {limit!r}. Use a positive integer"
         )
     return limit
 
@@ -153,7 +152,7 @@ def _rate(name: str, text: object) -> dict[str, int]:
         if found["count"] and 0 < found["period"] <= 31 * _PERIODS["d"]:
             return found
     raise ValueError(
-        f"rate: {name!r} cannot have the rate {text!r}. Write a number and a time of up to 31 days,"
+        f"rate: {name!r} cannot have the rate {text!r}. Use a count and a period of up to 31 days,"
         " such as '10/m' or '100/15m'"
     )
 
@@ -165,7 +164,7 @@ def placeholders(option: str, name: str) -> list[str]:
         parameter, closed, rest = part.partition("}")
         if not closed or "}" in rest:
             raise ValueError(
-                f"{option}: the braces of {name!r} do not match. Write them around a parameter, as"
+                f"{option}: the braces of {name!r} do not match. Put them around a parameter, as"
                 " in 'customer:{customer_id}'"
             )
         found.append(parameter)

@@ -95,7 +95,7 @@ class LocalExecution(Execution[T_co]):
     def __reduce__(self) -> NoReturn:
         raise TypeError(
             f"{self!r} runs in a thread of this process, so other processes cannot wait for it."
-            " Pass on its result()"
+            " Pass its result() instead"
         )
 
 
@@ -264,7 +264,7 @@ def _not_in_run(what: str) -> RuntimeError:
 
 
 def call(function: Callable[[], Any]) -> Any:
-    """Calls the function, and again each time that it suspends itself."""
+    """Calls the function, and again whenever it suspends itself."""
     token = context.checkpoints.set({})
     try:
         while True:
@@ -292,8 +292,8 @@ def add_retries_note(exc: BaseException, name: str) -> None:
     script = getattr(sys.modules["__main__"], "__file__", None)
     if script and sys.version_info >= (3, 11) and not hasattr(exc, "__notes__"):
         exc.add_note(
-            f"{name} has retries, but not under plain Python: 'coflux run"
-            f" {os.path.basename(script)}' tries it again."
+            f"{name} has retries, but they do not apply under plain Python: use 'coflux run"
+            f" {os.path.basename(script)}' to retry it."
         )
 
 
@@ -354,4 +354,4 @@ def _ask(question: Mapping[str, Any]) -> Any:
         types, written = _ANSWERS[kind]
         if isinstance(value, types) and (kind == "boolean" or not isinstance(value, bool)):
             return value
-        print(f"The answer has to be {written}.")
+        print(f"The answer must be {written}.")

@@ -6,9 +6,9 @@ from coflux import _context
 
 
 def log_debug(template: str | None = None, **values: object) -> None:
-    """Logs a message for developers. Its arguments are those of log_info().
+    """Logs a debug message. It takes the same arguments as log_info().
 
-    template: the text, with `{name}` where a value belongs.
+    template: the message, with `{name}` placeholders for the values.
     """
     _context.logger().log(0, template, values)
 
@@ -18,22 +18,22 @@ def log_info(template: str | None = None, **values: object) -> None:
 
     Values without a placeholder are appended.
 
-    template: the text, with `{name}` where a value belongs.
+    template: the message, with `{name}` placeholders for the values.
     """
     _context.logger().log(2, template, values)
 
 
 def log_warning(template: str | None = None, **values: object) -> None:
-    """Logs a warning. Its arguments are those of log_info().
+    """Logs a warning. It takes the same arguments as log_info().
 
-    template: the text, with `{name}` where a value belongs.
+    template: the message, with `{name}` placeholders for the values.
     """
     _context.logger().log(4, template, values)
 
 
 def log_error(template: str | None = None, **values: object) -> None:
-    """Logs an error. Its arguments are those of log_info(). The execution continues.
+    """Logs an error. It takes the same arguments as log_info(). The execution continues.
 
-    template: the text, with `{name}` where a value belongs.
+    template: the message, with `{name}` placeholders for the values.
     """
     _context.logger().log(5, template, values)

@@ -10,20 +10,20 @@ from coflux._files import File
 
 @dataclass(kw_only=True)
 class Mail:
-    """A mail, as `new_mail` passes it to a workflow. Headers that the mail lacks are empty.
+    """An email, as `new_mail` passes it to a workflow. Missing headers are empty.
 
-    sender: the address in From, such as "ada@example.com". Anybody can write any address there.
+    sender: the address in From, such as "ada@example.com". It can be forged.
     sender_name: the name in From.
     to: the addresses in To.
     subject: the subject.
-    date: the Date header, or else when the server received the mail. It has a time zone.
+    date: the Date header, or else when the server received the email. It is timezone-aware.
     message_id: the Message-ID header.
-    attachments: the attached files, including those of forwarded mails. Their names are distinct
+    attachments: the attached files, including those of forwarded emails. Their names are distinct
         and safe to use as file names.
     inline_images: the images that the HTML body displays, such as logos and pasted photos.
     text: the plain text body.
     html: the HTML body.
-    eml: the whole mail as the server has it, for other headers or for an archive.
+    eml: the raw message as stored on the server, for other headers or for an archive.
     """
 
     sender: str = ""

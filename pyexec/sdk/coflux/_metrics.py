@@ -17,12 +17,12 @@ PROGRESS_INTERVAL = 0.05
 
 @dataclass(frozen=True)
 class MetricGroup:
-    """Metrics that are drawn together, over one x axis.
+    """Metrics that are plotted together, on a shared x axis.
 
     name: the title.
     units: the units of the x axis.
-    lower: where the x axis begins.
-    upper: where the x axis ends.
+    lower: the minimum of the x axis.
+    upper: the maximum of the x axis.
     """
 
     name: str
@@ -47,8 +47,8 @@ class MetricScale:
     name: metrics that name the same scale share it.
     units: the units of the axis.
     progress: whether the values represent progress.
-    lower: where the axis begins.
-    upper: where the axis ends.
+    lower: the minimum of the axis.
+    upper: the maximum of the axis.
     """
 
     name: str | None = None
@@ -69,9 +69,9 @@ class Metric:
     """A series of numbers that a task records while it runs.
 
     key: the name of the series.
-    group: what it is drawn with.
+    group: the group in which it is plotted.
     scale: its y axis.
-    throttle: how many points are kept per second at most; None means all.
+    throttle: the maximum number of points kept per second; None keeps all.
     """
 
     def __init__(
@@ -93,10 +93,10 @@ class Metric:
         return self._key
 
     def record(self, value: float, *, at: float | None = None) -> None:
-        """Records one point. NaN and infinite numbers cannot be drawn and are left out.
+        """Records one point. NaN and infinite numbers cannot be plotted and are ignored.
 
         value: the number.
-        at: its place on the x axis; by default, the seconds since the start of the execution.
+        at: its position on the x axis; by default, the seconds since the start of the execution.
         """
         context = _context.current()
         value, at = _plain(value), None if at is None else _plain(at)
@@ -162,14 +162,14 @@ def progress(
 
     iterable: the items.
     key: the name of the metric.
-    group: what it is drawn with.
+    group: the group in which it is plotted.
     """
     try:
         iter(iterable)
     except TypeError:
         raise TypeError(
             f"progress() takes the items of a loop, not {iterable!r}: write `for page in"
-            " progress(pages): ...`, or record numbers of your own with Metric('progress',"
+            " progress(pages): ...`, or record your own values with Metric('progress',"
             " scale=MetricScale(progress=True, upper=TOTAL)).record(DONE)"
         ) from None
     return _counted(iterable, key, group)

@@ -55,14 +55,13 @@ class _Frozen:
 
 
 class Cache(_Frozen):
-    """Uses an earlier result of equal arguments, for example
+    """Reuses the result of an earlier call with equal arguments, for example
     `@task(cache=Cache(3600, params="day"))`.
 
-    max_age: how old the result may be; None means of any age.
-    params: the parameters that have to be equal; None means all.
-    namespace: calls with the same namespace share results; by default, those of the same target.
-    version: results of other versions are not used. Change it when the function computes something
-        else.
+    max_age: the maximum age of the result; None means any age.
+    params: the parameters that must be equal; None means all.
+    namespace: calls with the same namespace share results; by default, calls of the same target do.
+    version: results of other versions are not used. Change it when the function's behavior changes.
     code: whether the cache key includes the code of the function, and of all functions and values
         of your modules that it uses. Comments and installed packages do not count.
     """
@@ -105,9 +104,9 @@ class Cache(_Frozen):
 
 
 class Defer(_Frozen):
-    """Of several calls that wait to start, runs only the newest one. The others get its result.
+    """Debounces calls: of those waiting to start, only the newest runs. The others get its result.
 
-    params: the parameters that have to be equal; None means all.
+    params: the parameters that must be equal; None means all.
     """
 
     __slots__ = ("params",)
@@ -126,11 +125,11 @@ class Retries(_Frozen):
     """Retries after a failure, for example
     `@task(retries=Retries(5, backoff=(1, 300), when=ConnectionError))`.
 
-    limit: the max number of retries; None means forever.
-    backoff: the shortest and the longest pause. With a limit, the pauses grow from one to the
-        other. Without, each is of a random length between them.
-    when: an exception class, a tuple of them, or a function that gets the exception and returns
-        whether to try again. None means after every failure.
+    limit: the maximum number of retries; None means forever.
+    backoff: the minimum and maximum delay. With a limit, the delay grows from the minimum to the
+        maximum. Without one, each delay is random within that range.
+    when: an exception class, a tuple of them, or a function that takes the exception and returns
+        whether to retry. None retries every failure.
     """
 
     __slots__ = ("limit", "backoff", "when")
@@ -148,11 +147,13 @@ class Retries(_Frozen):
         if limit is not None and (
             isinstance(limit, bool) or not isinstance(limit, int) or limit < 0
         ):
-            raise ValueError(f"Retries: limit must be None or a whole number from 0, not {limit!r}")
+            raise ValueError(
+                f"Retries: limit must be None or a non-negative integer, not {limit!r}"
+            )
         shortest, longest = backoff
         if milliseconds("backoff", shortest) > milliseconds("backoff", longest):
             raise ValueError(
-                f"Retries: the first of backoff={backoff!r} must not be the longer one"
+                f"Retries: in backoff={backoff!r}, the minimum must not exceed the maximum"
             )
         classes = when if isinstance(when, tuple) else (when,)
         if (
@@ -188,9 +189,9 @@ def _is_exception(value: object) -> bool:
 class Streams(_Frozen):
     """How a task writes its streams, for example `@task(streams=Streams(buffer=50))`.
 
-    buffer: how many items it may be ahead of the slowest reader. With 0, it produces an item only
-        on demand; None means no limit.
-    timeout: for how long there may be no new item before the stream is closed; None means forever.
+    buffer: how many items the producer may be ahead of the slowest reader. With 0, items are
+        produced only on demand; None means no limit.
+    timeout: how long the stream may be idle before it is closed; None means forever.
     """
 
     __slots__ = ("buffer", "timeout")
@@ -202,10 +203,10 @@ class Streams(_Frozen):
             not isinstance(buffer, int) or isinstance(buffer, bool) or buffer < 0
         ):
             raise ValueError(
-                f"the buffer of a stream is None or a number from 0 on, not {buffer!r}"
+                f"a stream's buffer must be None or a non-negative integer, not {buffer!r}"
             )
         if timeout is not None and milliseconds("timeout", timeout) <= 0:
-            raise ValueError(f"the timeout of a stream is more than 0, not {timeout!r}")
+            raise ValueError(f"a stream's timeout must be greater than 0, not {timeout!r}")
         self._set(buffer=buffer, timeout=timeout)
 
     def wire(self) -> dict[str, Any]:
@@ -370,7 +371,7 @@ def milliseconds(name: str, value: object) -> int:
         part = r"([0-9]{1,12}(?:\.[0-9]+)?)(ms|s|m|h|d)"
         if not re.fullmatch(f"(?:{part})+", value):
             raise ValueError(
-                f"{name} must be a time such as '30s', '15m', '1h30m' or '2d', or a number of"
+                f"{name} must be a duration such as '30s', '15m', '1h30m' or '2d', or a number of"
                 f" seconds, not {value!r}"
             )
         found = sum(round(float(number) * _UNITS[unit]) for number, unit in re.findall(part, value))
@@ -387,13 +388,13 @@ def milliseconds(name: str, value: object) -> int:
             f" {value!r}"
         )
     if not 0 <= value < 1e12:
-        raise ValueError(f"{name} must be a time from 0, not {value!r}")
+        raise ValueError(f"{name} must be a non-negative duration, not {value!r}")
     return int(value * 1000)
 
 
 def priority(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= 9:
-        raise ValueError(f"priority is a number from 0 to 9, not {value!r}")
+        raise ValueError(f"priority must be a number from 0 to 9, not {value!r}")
     return value
 
 
@@ -409,8 +410,8 @@ def secret_names(value: Names) -> tuple[str, ...]:
     for name in found:
         if not name.isidentifier() or not name.isascii() or name.startswith("COFLUX_"):
             raise ValueError(
-                f"secrets: {name!r} cannot be the name of a secret, which is an environment"
-                " variable like DB_URL"
+                f"secrets: {name!r} is not a valid secret name: use an environment variable name"
+                " such as DB_URL"
             )
     return found
 
@@ -421,8 +422,8 @@ def max_calls(reuse_process: object) -> int:
         return 10_000
     if not isinstance(reuse_process, int) or not 0 <= reuse_process <= 1_000_000:
         raise ValueError(
-            f"reuse_process cannot be {reuse_process!r}. Write True, or how many calls a process"
-            " runs at most"
+            f"reuse_process cannot be {reuse_process!r}. Use True, or the maximum number of calls"
+            " per process"
         )
     return int(reuse_process)
 

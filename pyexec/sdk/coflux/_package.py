@@ -20,5 +20,5 @@ _FORMER = {(current, name): former for (former, name), current in MOVED.items()}
 
 
 def stable_name(module: str, qualname: str) -> str:
-    """Returns the qualified name of a class or function as version 0.1.0 had it."""
+    """Returns the qualified name of a class or function as it was in version 0.1.0."""
     return f"{_FORMER.get((module, qualname.partition('.')[0]), module)}.{qualname}"

@@ -37,22 +37,22 @@ _PRIMITIVES: dict[Any, dict[str, str]] = {
 
 
 class Prompt(Generic[T]):
-    """A question to people.
+    """A question for a user.
 
-    Call it to ask and to wait for the answer: `Prompt("Ship {order}?", bool)(order=7)`.
+    Call it to ask and wait for the answer: `Prompt("Ship {order}?", bool)(order=7)`.
 
-    template: the question as Markdown. `{name}` stands for a value within a line, `{{name}}` for
-        one in a block of its own, and `{{{name}}}` for Markdown.
-    model: what the answer has to be: a pydantic model or another ModelSchema, str, int, float,
-        bool, date, time or datetime.
+    template: the question as Markdown. `{name}` stands for an inline value, `{{name}}` for a value
+        in its own block, and `{{{name}}}` for Markdown.
+    model: the type of the answer: a pydantic model or another ModelSchema, str, int, float, bool,
+        date, time or datetime.
     title: a short name for lists.
     actions: the labels of the two buttons, to answer and to decline.
     schema: a JSON Schema instead of a model, as a dict or a string. With neither, every answer is
         accepted.
     requires: tags that are shown with the question. They are not enforced.
-    reuse_answer: whether equal questions of a run share one answer. Pass False if the answer guards
-        an effect or is asked for in a loop: then each ask is a new question. A step that starts
-        again still finds the answers that it already got.
+    reuse_answer: whether equal questions in a run share one answer. Pass False if the answer guards
+        a side effect or is requested in a loop: each call then asks a new question. A restarted
+        step still finds the answers that it already received.
     """
 
     _reuse_answer = True  # a class default, because pickles of version 0.1.0 lack the attribute
@@ -82,7 +82,7 @@ class Prompt(Generic[T]):
         self._initial: dict[str, Any] = {}  # empty, or {"initial": value}
 
     def submit(self, **placeholders: object) -> Input[T]:
-        """Asks, and returns a handle at once.
+        """Asks the question and returns a handle immediately.
 
         Equal questions in one run are asked once, unless reuse_answer is False.
         """
@@ -130,7 +130,7 @@ class Prompt(Generic[T]):
             reply["input_id"]
         )
         if not _context.active():
-            return handle  # outside of a run, every ask is a new question
+            return handle  # outside of a run, every call asks a new question
         if self._reuse_answer:
             handle._on_consumed = functools.partial(
                 _count_use, context, handle.id, self._title or self._template
@@ -147,7 +147,7 @@ class Prompt(Generic[T]):
         return self.submit(**placeholders).result()
 
     def with_key(self, key: str) -> Prompt[T]:
-        """Returns the same question with its own key.
+        """Returns a copy with its own key.
 
         In one run, questions with equal keys are asked once.
 
@@ -156,16 +156,16 @@ class Prompt(Generic[T]):
         return self._with(_key=key)
 
     def with_initial(self, value: Any) -> Prompt[T]:
-        """Returns the same question with a prefilled answer.
+        """Returns a copy with a prefilled answer.
 
-        value: an object of the model, or plain JSON.
+        value: an instance of the model, or plain JSON.
         """
         if hasattr(type(value), "model_dump"):
             value = value.model_dump(mode="json")
         return self._with(_initial={"initial": value})
 
     def with_actions(self, respond: str, dismiss: str) -> Prompt[T]:
-        """Returns the same question with other button labels.
+        """Returns a copy with different button labels.
 
         respond: the label of the button that answers.
         dismiss: the label of the button that declines.
@@ -173,7 +173,7 @@ class Prompt(Generic[T]):
         return self._with(_actions=_labels(respond, dismiss))
 
     def with_requires(self, requires: Tags | None) -> Prompt[T]:
-        """Returns the same question with other tags.
+        """Returns a copy with different tags.
 
         requires: as for a prompt.
         """
@@ -198,7 +198,7 @@ class Prompt(Generic[T]):
 
 
 def _count_use(context: _context.Context, input_id: str, question: str) -> None:
-    """Counts an ask that has consumed an answer, and warns about the second one."""
+    """Counts a use of an answer, and warns on the second one."""
     # The items of a batch are separate calls, which may share an answer as steps do.
     if (
         context.in_batch
@@ -214,7 +214,7 @@ def _count_use(context: _context.Context, input_id: str, question: str) -> None:
     context.log(
         _WARNING,
         "This step asked {question} again and got the same answer ({input}), because equal"
-        " questions of a run share one answer. To ask each time, use Prompt(...,"
+        " questions in a run share one answer. To ask each time, use Prompt(...,"
         " reuse_answer=False). To use one answer twice, keep it in a variable.",
         {"question": question[:200], "input": input_id},
     )

@@ -38,10 +38,10 @@ def parse(
     if schedule is None and every is None:
         for name, value in rest.items():
             if value is not None:
-                raise ValueError(f"{name} is that of a schedule: give schedule= or every=, too")
+                raise ValueError(f"{name} requires a schedule: also pass schedule= or every=")
         return None
     if schedule is not None and every is not None:
-        raise ValueError("schedule and every exclude each other: give one of them")
+        raise ValueError("schedule and every are mutually exclusive: pass only one")
     _check_strings(schedule=schedule, overlap=overlap)
     if overlap not in (None, "skip", "queue", "cancel", "allow"):
         raise ValueError(f"overlap must be 'skip', 'queue', 'cancel' or 'allow', not {overlap!r}")
@@ -63,7 +63,7 @@ def calendar_settings(timezone: object, calendar: object, free_day: object) -> d
         raise ValueError(f"free_day must be 'skip', 'before' or 'after', not {free_day!r}")
     if free_day is not None and calendar is None:
         raise ValueError(
-            "free_day says what happens on the free days of a calendar: give calendar=, too"
+            "free_day applies to the non-working days of a calendar: also pass calendar="
         )
     return {"timezone": timezone, "calendar": calendar, "freeDay": free_day}
 
@@ -96,8 +96,8 @@ def watch(
 def scheduled_time() -> datetime | None:
     """Returns the run's planned time in the time zone of its schedule, or None if it had none.
 
-    So `scheduled_time().date()` is the day that the schedule means. Without `timezone=`, and with
-    'coflux submit --at', it is in UTC.
+    So `scheduled_time().date()` is the day that the run was scheduled for. Without `timezone=`, and
+    with 'coflux submit --at', it is in UTC.
 
     It stays the same if the run starts late, after an outage for example.
     """

@@ -9,7 +9,7 @@ def groups(share: object) -> list[str]:
     if not isinstance(given, (list, tuple, set, frozenset)) or not all(
         isinstance(name, str) for name in given
     ):
-        raise TypeError(f'share names groups of people, as in share="office", not {share!r}')
+        raise TypeError(f'share must name user groups, as in share="office", not {share!r}')
     names = sorted({name.strip() for name in given})
     for name in names:
         if (
@@ -18,7 +18,7 @@ def groups(share: object) -> list[str]:
             or not all(sign.isalnum() or sign in "_.-" for sign in name)
         ):
             raise ValueError(
-                f"share has {name!r}: the name of a group has 1 to 50 of a-z, A-Z, digits, _, - and"
-                " dots"
+                f"share: {name!r} is not a valid group name. Use 1 to 50 of a-z, A-Z, digits, _, -"
+                " and dots"
             )
     return names

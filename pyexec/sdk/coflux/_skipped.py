@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Skipped:
-    """Stands in a trigger's results for something that it could not deliver, such as a broken mail.
+    """A placeholder in a trigger's results for an undeliverable event, such as a malformed email.
 
-    It gets a run of its own, also with `batch=`. That run fails with the reason before the workflow
-    is called, so it shows in the run history and in alerts. Your own `@trigger` can return it, too.
+    It gets its own run, even with `batch=`. That run fails with the reason before the workflow is
+    called, so it shows in the run history and in alerts. Your own `@trigger` can also return it.
 
     reason: what was skipped, why, and what to do about it.
     """

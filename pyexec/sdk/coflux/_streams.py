@@ -46,38 +46,38 @@ class Stream(Generic[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP API show it."""
+        """The id, as shown by the command line and the HTTP API."""
         return self._id
 
     def slice(self, start: int, stop: int | None = None) -> Stream[T_co]:
         """Returns the items from start up to, but not including, stop.
 
-        start: the position of the first item, from 0 on.
+        start: the position of the first item, starting at 0.
         stop: the position after the last one; None means the end.
         """
         return self.stride(start, stop)
 
     def partition(self, n: int, i: int) -> Stream[T_co]:
-        """Returns one of n disjoint parts that together have all items, so that several tasks can
-        share the work.
+        """Returns one of n disjoint parts that together contain all items, so that several tasks
+        can share the work.
 
         n: the number of parts.
-        i: which of them, from 0 on.
+        i: the index of the part, starting at 0.
         """
         if n < 1 or not 0 <= i < n:
-            raise ValueError(f"there is no part {i} of {n}")
+            raise ValueError(f"partition {i} of {n} does not exist")
         return self.stride(i, None, n)
 
     def stride(self, start: int = 0, stop: int | None = None, step: int = 1) -> Stream[T_co]:
         """Returns a slice of the stream with a step.
 
-        start: the position of the first item, from 0 on.
+        start: the position of the first item, starting at 0.
         stop: the position before which it ends; None means the end.
         step: the distance between two items.
         """
         if start < 0 or step < 1 or stop is not None and stop < 0:
             raise ValueError(
-                "the start and the stop of a part of a stream are 0 or more, its step is 1 or more"
+                "a stream slice's start and stop must be at least 0, and its step at least 1"
             )
         ends = [
             end
@@ -105,7 +105,7 @@ class Stream(Generic[T_co]):
 
     def _wire(self) -> dict[str, object]:
         if self._made is not None:
-            raise TypeError("a stream that was made outside of a run stays in its process")
+            raise TypeError("a stream created outside of a run cannot be sent to another process")
         wire: dict[str, object] = {"type": "stream", "id": self._id}
         if (self._start, self._stop, self._step) != (0, None, 1):
             wire["stride"] = self._stride()
@@ -135,30 +135,31 @@ def stream(
 ) -> Stream[T_co]:
     """Streams the items of a generator while the task continues.
 
-    A task that has `yield` itself does not need it.
+    A task that uses `yield` itself does not need it.
 
-    generator: produces the items. It runs in a thread of its own.
-    buffer: how many items it may be ahead of the slowest reader. With 0, it produces an item only
-        on demand; None means no limit. The default is the task's streams option, or else 0.
-    timeout: for how long there may be no new item before the stream is closed; None means forever.
-        The default is the task's streams option, or else None.
+    generator: produces the items. It runs in its own thread.
+    buffer: how many items the producer may be ahead of the slowest reader. With 0, items are
+        produced only on demand; None means no limit. The default is the task's streams option, or
+        else 0.
+    timeout: how long the stream may be idle before it is closed; None means forever. The default is
+        the task's streams option, or else None.
     """
     if isinstance(generator, Stream):
         raise TypeError(
-            "this is a stream already. To give it a buffer, call its task with"
+            "this is already a stream. To give it a buffer, call its task with"
             " TASK.with_streams(Streams(buffer=...))(...)"
         )
     if not is_generator(generator):
-        raise TypeError(f"a stream is made of a generator, not of {type(generator).__name__}")
-    as_set: Any = ...
+        raise TypeError(f"stream() takes a generator, not {type(generator).__name__}")
+    unset: Any = ...
     given = Streams(
-        buffer=0 if buffer is as_set else buffer, timeout=None if timeout is as_set else timeout
+        buffer=0 if buffer is unset else buffer, timeout=None if timeout is unset else timeout
     ).wire()
     if not _context.active():
         return Stream("local", _made=_LocalStream(generator))
     context = _context.current()
-    limit = (context.streams if buffer is as_set else given).get("buffer")
-    idle = (context.streams if timeout is as_set else given).get("timeout_ms")
+    limit = (context.streams if buffer is unset else given).get("buffer")
+    idle = (context.streams if timeout is unset else given).get("timeout_ms")
     return _Writer(context, generator, limit, idle).stream
 
 
@@ -349,10 +350,10 @@ def _listen(context: _context.Context) -> _Dispatcher:
     return context.channel.on_notification  # type: ignore[return-value]
 
 
-def _cursor(heard: _Dispatcher, source: Stream[Any]) -> _checkpoints.Cursor:
+def _cursor(dispatcher: _Dispatcher, source: Stream[Any]) -> _checkpoints.Cursor:
     """Returns the cursor of a loop inside suspense. Each loop over a slice has its own."""
     name = f"_cursor/{source.id}/{source._start},{source._stop},{source._step}"
-    number = heard.loops[name] = heard.loops.get(name, -1) + 1
+    number = dispatcher.loops[name] = dispatcher.loops.get(name, -1) + 1
     return _checkpoints.Cursor(f"{name}#{number}" if number else name)
 
 
@@ -363,15 +364,15 @@ class StreamIterator(Generic[T_co]):
         if not _context.active():
             raise RuntimeError(f"{source!r} belongs to a run, and this process is not part of one")
         self._context = _context.current()
-        heard = _listen(self._context)
-        self._inboxes = heard.inboxes
-        self._number = heard.subscriptions
-        heard.subscriptions += 1
+        dispatcher = _listen(self._context)
+        self._inboxes = dispatcher.inboxes
+        self._number = dispatcher.subscriptions
+        dispatcher.subscriptions += 1
         self._inbox = self._inboxes[self._number] = _Inbox()
         self._done = self._reported = 0
         self._last: int | None = None  # the sequence number of the latest item
         self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
-        self._cursor = None if self._suspense_timeout_ms is None else _cursor(heard, source)
+        self._cursor = None if self._suspense_timeout_ms is None else _cursor(dispatcher, source)
         if self._cursor is not None:
             source = Stream(
                 source.id,

@@ -32,9 +32,8 @@ _importable: dict[tuple[str, str], Target[..., Any]] = {}
 class Target(Generic[P, T, C]):
     """A task or workflow: the object that the decorators return.
 
-    Call it like the function. In a run, the call becomes a step, and returns what the step returned
-    or raises what it raised. Outside of a run, the function simply runs in the process that calls
-    it.
+    Call it like the function. In a run, the call becomes a step, and returns the step's result or
+    raises its exception. Outside of a run, the function simply runs in the process that calls it.
     """
 
     __name__: str
@@ -131,7 +130,7 @@ class Target(Generic[P, T, C]):
         return options
 
     def submit(self, *args: P.args, **kwargs: P.kwargs) -> Execution[T]:
-        """Starts a call and returns its handle at once.
+        """Starts a call and returns its handle immediately.
 
         Outside of a run, the function runs in a thread.
         """
@@ -208,7 +207,7 @@ class Target(Generic[P, T, C]):
         value: Any
         if _context.active():
             if awaited:
-                # A bad call raises at once, as in plain Python.
+                # A bad call raises immediately, as in plain Python.
                 self.parameters.pack(self.name, args, kwargs)
                 value = self._awaited(args, kwargs)
             elif (history := _context.current().history) is not None and history.would_block():
@@ -231,15 +230,15 @@ class Target(Generic[P, T, C]):
     ) -> list[T]:
         """Calls the target for each item in parallel, and returns the results in order.
 
-        With several iterables, the function gets an item of each, as with Python's own map.
+        With several iterables, the function receives one item from each, as with the built-in map.
 
-        Each item has a step and a process of its own, up to a few hundred. If there are more and
-        they are quick, they are batched, about a second's worth to a step.
+        Each item gets its own step and process, up to a few hundred. If there are more and they are
+        quick, they are batched, about a second's worth to a step.
 
-        chunksize: how many items a step takes. With 1, each has a process of its own, however many
-            there are.
-        return_exceptions: whether exceptions are put among the results. Without it, map() raises
-            the first one.
+        chunksize: the number of items per step. With 1, every item gets its own process, however
+            many there are.
+        return_exceptions: whether to return exceptions as results. Otherwise, map() raises the
+            first one.
         """
         return list(self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions))
 
@@ -252,7 +251,7 @@ class Target(Generic[P, T, C]):
         """Like map(), but yields each result as soon as it and all earlier ones are available.
 
         It consumes the items lazily, so they may come from an endless generator or a stream.
-        Unfinished calls are cancelled when the loop is left.
+        Unfinished calls are cancelled when the loop exits.
 
         chunksize: as for map().
         return_exceptions: as for map().
@@ -316,9 +315,9 @@ class Target(Generic[P, T, C]):
         own = self.__qualname__ == f"{owner.__qualname__}.{self.__name__}"
         if own and not self.refusal and not isinstance(self.fn, staticmethod):
             self.refusal = (
-                "it is a method, and what it changes in its object would be lost with that process."
-                " Write a function outside of the class that takes what it needs and returns what"
-                " it makes"
+                "it is a method, and changes to its object would be lost with that process. Write"
+                " a function outside of the class that takes its inputs as arguments and returns"
+                " its result"
             )
 
     def __get__(self, instance: object, owner: type | None = None) -> Target[P, T, C]:
@@ -348,62 +347,62 @@ class Target(Generic[P, T, C]):
         return f"<{self.kind} {self.module}/{self.name}>"
 
     def with_cache(self, cache: bool | Duration | Cache) -> Self:
-        """Returns the same target with another cache: `build.with_cache(3600)(part)`.
+        """Returns a copy with a different cache: `build.with_cache(3600)(part)`.
 
         cache: as for a task.
         """
         return self._with(cache=cache)
 
     def with_retries(self, retries: int | bool | Retries) -> Self:
-        """Returns the same target with other retries: `build.with_retries(3)(part)`.
+        """Returns a copy with different retries: `build.with_retries(3)(part)`.
 
         retries: as for a task.
         """
         return self._with(retries=retries)
 
     def with_defer(self, defer: bool | Defer) -> Self:
-        """Returns the same target with another rule for calls that wait to start.
+        """Returns a copy with a different defer option.
 
         defer: as for a task.
         """
         return self._with(defer=defer)
 
     def with_memo(self, memo: bool | Names) -> Self:
-        """Returns the same target with another rule for equal calls in one run.
+        """Returns a copy with a different memo option.
 
         memo: as for a task.
         """
         return self._with(memo=memo)
 
     def with_delay(self, delay: Duration) -> Self:
-        """Returns the same target with another delay.
+        """Returns a copy with a different delay.
 
         delay: as for a task.
         """
         return self._with(delay=delay)
 
     def with_timeout(self, timeout: Duration) -> Self:
-        """Returns the same target with another timeout: `build.with_timeout(60)(part)`.
+        """Returns a copy with a different timeout: `build.with_timeout(60)(part)`.
 
         timeout: as for a task.
         """
         return self._with(timeout=timeout)
 
     def with_requires(self, requires: Tags | None) -> Self:
-        """Returns the same target with other tags that the node has to provide.
+        """Returns a copy with different required tags.
 
         requires: as for a task. None means that it may run anywhere.
         """
         return self._with(requires=requires)
 
     def with_streams(self, streams: Streams) -> Self:
-        """Returns the same target with other settings for its streams:
+        """Returns a copy with different stream settings:
         `readings.with_streams(Streams(buffer=50))("roof")`.
 
         streams: as for a task.
         """
         if streams is None:
-            raise TypeError("with_streams() needs Streams(), which has the settings")
+            raise TypeError("with_streams() requires a Streams() object")
         return self._with(streams=streams)
 
     def _with(self, **changes: object) -> Self:
@@ -420,17 +419,17 @@ class Target(Generic[P, T, C]):
             return ""
         elif found is None:
             why = (
-                "it was defined after its module was imported, so others do not find it. Define it"
-                " at the top level of the module"
+                "it was defined after its module was imported, so other processes cannot find it."
+                " Define it at the top level of the module"
             )
         else:
             why = (
-                f"another {found.kind} has taken its name{_location(found.fn)}. "
-                f'Give each a name of its own, for example with @{self.kind}(name="{self.name}_2")'
+                f"another {found.kind} has taken its name{_location(found.fn)}. Give each a unique"
+                f' name, for example with @{self.kind}(name="{self.name}_2")'
             )
         return (
-            f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in a process"
-            f" of its own: {why}"
+            f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in its own"
+            f" process: {why}"
         )
 
 
@@ -489,20 +488,20 @@ def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
     while inner is not None:
         if isinstance(inner, Target):
             return (
-                f"it is a {inner.kind} already. Remove one of the decorators @{kind} and"
+                f"it is already a {inner.kind}. Remove one of the decorators @{kind} and"
                 f" @{inner.kind}"
             )
         inner = getattr(inner, "__wrapped__", None)
     if isinstance(fn, classmethod):
         return "it is a class method. Write a function outside of the class"
     if isinstance(fn, type):
-        return "it is a class. Write a function that makes the object and returns it"
+        return "it is a class. Write a function that creates the object and returns it"
     if name == "<lambda>" or not hasattr(fn, "__name__") and name == type(fn).__name__:
         return f'it has no name. Give it one with @{kind}(name="...")'
     try:
         Parameters(fn)
     except ValueError:
-        return "nothing says which arguments it takes. Write a function that calls it"
+        return "its signature cannot be determined. Write a function that calls it"
     return ""
 
 

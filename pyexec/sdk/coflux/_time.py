@@ -35,8 +35,8 @@ def sleep(duration: Duration | datetime) -> None:
     When a durable run resumes, only the remaining time is waited for. For a wait of 10 seconds or
     more, a durable workflow releases its process, and is replayed when the time has passed.
 
-    duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. One without
-        a time zone is local time.
+    duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. A naive
+        datetime is in local time.
     """
     sleep_until(_end(duration, True)[0])
 
@@ -59,7 +59,7 @@ def sleep_until(end: float) -> None:
 
 
 async def asleep(duration: Duration | datetime) -> None:
-    """The same as sleep(), while the event loop continues.
+    """Like sleep(), but does not block the event loop.
 
     The process is only released if all coroutines sleep.
 
@@ -113,7 +113,7 @@ def _start(context: _context.Context, seconds: float) -> int:
 
 
 def _can_resume() -> bool:
-    """Reports whether a replay would come back to this place, or to one that is as good."""
+    """Reports whether a replay would return to this point, or to an equivalent one."""
     history = _context.current().history
     return history is not None and (
         history.iterations is None or history.iterations.is_safe_to_replay()

@@ -63,18 +63,20 @@ class Trigger(Source):
         names = list(parameters.kinds)
         if isinstance(fn, Target):
             raise TypeError(
-                f"{self.__name__} is a {fn.kind}: a trigger is a function of its own, which"
-                " @workflow(on=...) names"
+                f"{self.__name__} is a {fn.kind}: a trigger must be a separate function, passed to"
+                " @workflow(on=...)"
             )
         if names and (
             parameters.kinds[names[0]] > _POSITIONAL_OR_KEYWORD
             or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))
         ):
             raise TypeError(
-                f"the parameter of the trigger {self.__name__} gets a dict that the mesh keeps:"
-                f" write def {self.__name__}(state), and state.get({names[0]!r})"
+                f"the parameter of the trigger {self.__name__} receives a dict that the mesh"
+                f" stores: write def {self.__name__}(state), and state.get({names[0]!r})"
             )
-        _needs_defaults(f"the trigger {self.__name__} gets only its state", parameters, names[1:])
+        _require_defaults(
+            f"the trigger {self.__name__} receives only its state", parameters, names[1:]
+        )
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         return self.fn(*args, **kwargs)
@@ -95,31 +97,30 @@ def new_files(
 ) -> Source:
     """Starts a workflow for each new or changed file: `@workflow(on=new_files("/drop/*.csv"))`.
 
-    The first parameter of the workflow gets the path. If it is annotated as `File`, it gets a copy
-    of the file, on whichever node the workflow runs.
+    The workflow's first parameter receives the path. If it is annotated as `File`, it receives a
+    copy of the file, on whichever node the workflow runs.
 
-    patterns: whole paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. One that
-        ends with a slash means all files of that folder.
+    patterns: absolute paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. A
+        trailing slash matches all files in that folder.
     node: the name of the node that has the folder. Without it, all nodes that serve the module are
         expected to see the same folder.
     every: the polling interval.
-    rest: how long the size and the time of a file must stay the same before it counts as complete:
-        10 seconds if not given, and 0 for S3. Give 0 if files get their names when they are
-        complete.
+    rest: how long a file's size and modification time must stay unchanged before it counts as
+        complete. The default is 10 seconds, or 0 for S3. Use 0 if files are renamed into place when
+        they are complete.
     marker: the file that marks others as complete: a suffix such as ".done", or a name such as
         "_SUCCESS", which applies to its folder and all folders below. With a marker, rest is an
         additional wait.
-    batch: True gives one run a list of all new files, and a number gives each run a list of at most
-        that many.
-    existing: whether the files that the first poll finds get runs, too.
-    exclude: patterns of files and folders that get no runs, such as "done" or "*.bak". They match
-        at any depth, unless they begin with a slash.
-    identity: with "content", a file gets no run if the same content has had one, so that moves and
-        restored backups are ignored.
+    batch: True passes all new files to one run, as a list; a number limits the list's length.
+    existing: whether files that already exist at the first poll also start runs.
+    exclude: patterns of files and folders to ignore, such as "done" or "*.bak". They match at any
+        depth, unless they begin with a slash.
+    identity: with "content", a file is ignored if the same content has already started a run, as
+        with moves and restored backups.
     name: identifies the trigger in its workspace, so that it keeps its state when the workflow or
         the module is renamed.
-    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by such a time, alerts
-        for 'missed' say so. It follows the timezone and the calendar of the workflow.
+    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by such a time, 'missed'
+        alerts fire. It uses the workflow's timezone and calendar.
     """
     if not patterns:
         raise TypeError('new_files() needs a pattern, such as "/drop/*.csv"')
@@ -128,14 +129,14 @@ def new_files(
         not isinstance(marker, str) or not marker.strip(".") or "/" in marker or "*" in marker
     ):
         raise ValueError(
-            f"marker is an ending such as '.done' or a name such as '_SUCCESS', not {marker!r}"
+            f"marker must be a suffix such as '.done' or a name such as '_SUCCESS', not {marker!r}"
         )
     if rest is None:
         rest = 0 if marker or all(text.startswith("s3://") for text in texts) else 10
     if node is not None and (not isinstance(node, str) or not node):
-        raise TypeError(f"node is the name of a node, as 'coflux nodes' shows it, not {node!r}")
+        raise TypeError(f"node must be a node name, as shown by 'coflux nodes', not {node!r}")
     if identity not in ("path", "content"):
-        raise ValueError(f"identity is 'path' or 'content', not {identity!r}")
+        raise ValueError(f"identity must be 'path' or 'content', not {identity!r}")
     return Source(
         "files",
         texts,
@@ -158,16 +159,16 @@ def finished(
     name: str | None = None,
     expect: str | None = None,
 ) -> Source:
-    """Starts a workflow each time that a run of another one has succeeded:
+    """Starts a workflow whenever a run of another workflow succeeds:
     `@workflow(on=finished("etl.load"))`.
 
-    The first parameter of the workflow gets the result.
+    The workflow's first parameter receives the result.
 
-    workflows: the other ones: the workflows themselves, "module.name", or only the name if the
-        module is the same.
-    failed: start when a run has failed after all retries, instead. The parameter gets a dict with
+    workflows: the workflows to follow: the objects themselves, "module.name", or only the name if
+        the module is the same.
+    failed: start on runs that failed after all retries instead. The parameter receives a dict with
         `run`, `workflow` and `error`.
-    result: with False, no parameter gets anything.
+    result: with False, no argument is passed.
     name: as for `new_files`.
     expect: as for `new_files`.
     """
@@ -199,17 +200,16 @@ def trigger(
 
     `@workflow(on=function)` starts a run for each event in the list that it returns.
 
-    If the function has a parameter, it gets a dict that the mesh keeps from poll to poll, and
+    If the function has a parameter, it receives a dict that the mesh stores between polls, and
     returns only what is new. A function without a parameter returns everything, and events that it
     did not return in the previous poll count as new.
 
     fn: the function, if `@trigger` is written without parentheses.
     every: the polling interval.
-    timeout: the time after which a poll is ended and has failed.
-    batch: True gives one run a list of all new events, and a number gives each run a list of at
-        most that many.
-    requires: tags of the nodes that can poll; by default, those of the workflow.
-    secrets: names of secrets that the function finds in os.environ.
+    timeout: the time after which a poll is terminated and fails.
+    batch: True passes all new events to one run, as a list; a number limits the list's length.
+    requires: tags of the nodes that can poll; by default, the workflow's tags.
+    secrets: names of secrets to provide to the function in os.environ.
     remember: for a function without a parameter, how long an event that has disappeared is
         remembered, so that it does not count as new when it comes back, such as "30d".
     name: as for `new_files`.
@@ -218,8 +218,8 @@ def trigger(
     limit = milliseconds("timeout", timeout)
     if not 0 < limit <= 30 * 60_000:
         raise ValueError(
-            f"the timeout of a trigger is at most 30 minutes, and not 0: {timeout!r}. Leave long"
-            " work to the workflow"
+            f"a trigger's timeout must be greater than 0 and at most 30 minutes, not {timeout!r}."
+            " Leave long work to the workflow"
         )
     settings = dict(
         every=_every(every),
@@ -233,14 +233,14 @@ def trigger(
         raise TypeError(f"trigger() takes its options by name: write @trigger(every={fn!r})")
 
     def decorate(fn: Callable[..., Any]) -> Trigger:
-        made = Trigger(fn, **settings)
-        made.remember = milliseconds("remember", remember)
-        if made.remember and made.has_state:
+        instance = Trigger(fn, **settings)
+        instance.remember = milliseconds("remember", remember)
+        if instance.remember and instance.has_state:
             raise TypeError(
-                f"remember is for a function without a parameter: {made.__name__} decides with its"
-                " state what is new"
+                f"remember is for a function without a parameter: {instance.__name__} uses its state"
+                " to decide what is new"
             )
-        return made
+        return instance
 
     # Type checkers treat a call of a Trigger as Any.
     return decorate if fn is None else decorate(fn)  # type: ignore[return-value]
@@ -256,10 +256,10 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
     if isinstance(on, (list, tuple)):
         raise TypeError(
             "on= takes one trigger. new_files() and finished() take several patterns or workflows;"
-            " for other mixtures, write a small workflow for each"
+            " for other combinations, write a small workflow for each"
         )
     if isinstance(on, Target):
-        raise TypeError(f"write on=finished({on.name}) to start when that has finished")
+        raise TypeError(f"write on=finished({on.name}) to start when that workflow finishes")
     if not isinstance(on, Source):
         raise TypeError(
             "on= takes new_files(...), new_mail(...), new_rows(...), finished(...) or a function"
@@ -278,8 +278,8 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
             not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY)
         ):
             raise TypeError(
-                f"{target.name} has a trigger, so it needs an ordinary first parameter for what"
-                " is new"
+                f"{target.name} has a trigger, so it needs an ordinary first parameter for the"
+                " event"
             )
         if on.settings["kind"] == "finished" and {
             target.name,
@@ -289,7 +289,7 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
                 f"{target.name} would start itself forever: use recurrent=True or a schedule for"
                 " that"
             )
-        _needs_defaults(
+        _require_defaults(
             f"{target.name} has a trigger", target.parameters, names if bare else names[1:]
         )
         target.on = on
@@ -301,21 +301,23 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
     return decorate
 
 
-def _needs_defaults(because: str, parameters: Parameters, names: list[str]) -> None:
+def _require_defaults(reason: str, parameters: Parameters, names: list[str]) -> None:
     for name in names:
         if name not in parameters.defaults:
-            raise TypeError(f"{because}, so its parameter {name} needs a default")
+            raise TypeError(f"{reason}, so its parameter {name} needs a default")
 
 
 def _pattern(pattern: object) -> str:
     text = os.fspath(pattern) if isinstance(pattern, (str, os.PathLike)) else None
     if not isinstance(text, str):
-        raise TypeError(f'a pattern is a string or a Path, such as "/drop/*.csv", not {pattern!r}')
+        raise TypeError(
+            f'a pattern must be a string or a Path, such as "/drop/*.csv", not {pattern!r}'
+        )
     text = os.path.expanduser(text)
     if not text.startswith(("/", "s3://")):
         raise ValueError(
-            f"{text!r} has to begin with / or s3://, because each node has another current"
-            f" directory. Beside the module, it is Path(__file__).parent / {text!r}"
+            f"{text!r} must start with / or s3://, because each node has a different working"
+            f" directory. For a path next to the module, use Path(__file__).parent / {text!r}"
         )
     return text
 
@@ -325,7 +327,7 @@ def _exclusions(exclude: object) -> list[str]:
     texts = [os.fspath(each) if isinstance(each, os.PathLike) else each for each in given]
     if not all(isinstance(text, str) and text for text in texts):
         raise TypeError(
-            'exclude is a pattern or a list of patterns, such as ["done", "*.bak"], not'
+            'exclude must be a pattern or a list of patterns, such as ["done", "*.bak"], not'
             f" {exclude!r}"
         )
     return [os.path.expanduser(text) if text.startswith("~/") else text for text in texts]
@@ -334,9 +336,9 @@ def _exclusions(exclude: object) -> list[str]:
 def _common(name: object, expect: object) -> dict[str, object]:
     """Validates the options that all triggers share. The node checks the cron expression."""
     if name is not None and (not isinstance(name, str) or not name.strip()):
-        raise TypeError(f'the name of a trigger is a string, such as "invoices", not {name!r}')
+        raise TypeError(f'a trigger\'s name must be a string, such as "invoices", not {name!r}')
     if expect is not None and (not isinstance(expect, str) or not expect.strip()):
-        raise TypeError(f'expect is a cron expression, such as "0 8 * * *", not {expect!r}')
+        raise TypeError(f'expect must be a cron expression, such as "0 8 * * *", not {expect!r}')
     return {"name": name, "expect": expect}
 
 
@@ -353,17 +355,19 @@ def _workflow_name(given: object) -> str:
 
 
 def _every(every: object) -> int:
-    pause = milliseconds("every", every)
-    if pause < 1000:
-        raise ValueError(f"every is at least a second, not {every!r}")
-    return pause
+    interval = milliseconds("every", every)
+    if interval < 1000:
+        raise ValueError(f"every must be at least a second, not {every!r}")
+    return interval
 
 
 def _batch(batch: object) -> int:
     if batch is True:
         return ALL
     if not isinstance(batch, int) or batch < 0:
-        raise ValueError(f"batch is True, or how many events a run gets at most, not {batch!r}")
+        raise ValueError(
+            f"batch must be True or the maximum number of events per run, not {batch!r}"
+        )
     return int(batch)
 
 
@@ -373,16 +377,16 @@ def _takes_files(target: Target[..., Any]) -> bool:
 
     from coflux._signatures._annotations import _evaluated, _raw
 
-    def names_files(annotation: object) -> bool:
+    def mentions_files(annotation: object) -> bool:
         own = (
             isinstance(annotation, type)
             and annotation.__module__.startswith("coflux")
             and annotation.__name__ in ("File", "Asset")
         )
-        return own or any(names_files(part) for part in typing.get_args(annotation))
+        return own or any(mentions_files(part) for part in typing.get_args(annotation))
 
     fn = unwrapped(target.fn)
     return any(
-        names_files(_evaluated(_raw(fn).get(name), fn))
+        mentions_files(_evaluated(_raw(fn).get(name), fn))
         for name in list(target.parameters.kinds)[:1]
     )

@@ -1,6 +1,6 @@
 """Prints the reference of the package as Markdown, from its docstrings and signatures.
 
-A docstring explains an argument in a line of its own, "name: what it is", whose further lines are
+A docstring documents each argument on its own line, "name: description". Continuation lines are
 indented.
 """
 
@@ -13,8 +13,8 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parent.parent / "coflux"
 
-# What each section has, in its order. Target is what the decorators make, and Handle what Execution
-# and Input share.
+# The names in each section, in order. The decorators return a Target, and Handle is the base class
+# of Execution and Input.
 SECTIONS = {
     "Tasks and workflows": ["task", "workflow", "stub", "Target"],
     "Options": ["Retries", "Cache", "Defer", "Streams"],
@@ -57,9 +57,9 @@ SECTIONS = {
     ],
     "From other programs": ["Client", "Run", "Cost"],
 }
-INNER = {"Target": "_target", "Handle": "_handles"}  # which the package does not export
-# By the package alone.
-MADE = (
+UNEXPORTED = {"Target": "_target", "Handle": "_handles"}  # not exported by the package
+# Classes that users do not instantiate, so their constructors are not shown.
+NO_CONSTRUCTOR = (
     "Target",
     "Handle",
     "Run",
@@ -86,17 +86,17 @@ INTERNAL = (
     "MetricScale.wire",
 )
 
-HEAD = """# Python reference
+HEADER = """# Python reference
 
 Everything that `import coflux` provides. [Writing workflows](python.md) explains how the parts work together.
 
 In the types below, a `Duration` is a number of seconds, a string such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
-`Names` are names of parameters: a list, or a comma-separated string.
-`Tags` map a name to a string, to `True` or `False`, or to several strings of which one has to match: `{"gpu": True, "region": ["eu", "us"]}`.
+`Names` are parameter names: a list, or a comma-separated string.
+`Tags` map a name to a string, to `True` or `False`, or to several strings of which one must match: `{"gpu": True, "region": ["eu", "us"]}`.
 """
 
 
-class Problem(Exception):
+class ReferenceBuildError(Exception):
     pass
 
 
@@ -105,20 +105,21 @@ def main() -> None:
     listed = [name for names in SECTIONS.values() for name in names]
     missing = [name for name in exported if name not in listed and name != "__version__"]
     if missing:
-        raise Problem(
-            f"{', '.join(missing)} is in no section: add it to SECTIONS in pyexec/sdk/tests/reference.py"
+        raise ReferenceBuildError(
+            f"{', '.join(missing)} is not in any section: add it to SECTIONS in"
+            " pyexec/sdk/tests/reference.py"
         )
-    out = [HEAD]
+    out = [HEADER]
     for section, names in SECTIONS.items():
         out.append(f"\n## {section}\n")
         for name in names:
-            module = exported.get(name) or INNER[name]
+            module = exported.get(name) or UNEXPORTED[name]
             out.append(describe(name, find(module, name)))
     print("".join(out), end="")
 
 
 def read_exports() -> dict[str, str]:
-    """The public names, each with the module that defines it."""
+    """Returns the public names, each with the module that defines it."""
     tree = ast.parse((PACKAGE / "__init__.py").read_text())
     where = {}
     for node in ast.walk(tree):
@@ -127,14 +128,14 @@ def read_exports() -> dict[str, str]:
     for node in tree.body:
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
             return {name: where[name] for name in ast.literal_eval(node.value)}
-    raise Problem("coflux/__init__.py has no __all__")
+    raise ReferenceBuildError("coflux/__init__.py has no __all__")
 
 
 def find(module: str, name: str) -> ast.AST:
     for node in ast.parse((PACKAGE / f"{module.replace('.', '/')}.py").read_text()).body:
         if getattr(node, "name", None) == name:
             return node
-    raise Problem(f"coflux/{module}.py does not define {name}")
+    raise ReferenceBuildError(f"coflux/{module}.py does not define {name}")
 
 
 def describe(name: str, node: ast.AST) -> str:
@@ -144,7 +145,7 @@ def describe(name: str, node: ast.AST) -> str:
     methods = [
         each for each in node.body if isinstance(each, (ast.FunctionDef, ast.AsyncFunctionDef))
     ]
-    made = next((each for each in methods if each.name == "__init__"), None)
+    init = next((each for each in methods if each.name == "__init__"), None)
     bases = [ast.unparse(base).partition("[")[0] for base in node.bases]
     bases = [
         base
@@ -152,11 +153,11 @@ def describe(name: str, node: ast.AST) -> str:
         if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception")
     ]
     out = f"\n### {name}\n\n"
-    known = arguments(made) if made else fields(node)
-    if name in MADE or name in SECTIONS["Errors"]:
+    known = arguments(init) if init else fields(node)
+    if name in NO_CONSTRUCTOR or name in SECTIONS["Errors"]:
         known = known if any(source(base) == "NamedTuple" for base in node.bases) else []
     else:
-        out += signature(name, made) if made else call(name, known)
+        out += signature(name, init) if init else call(name, known)
     out += text(name, node, known)
     if bases:
         out += "\nIt is " + " and ".join(article(base) for base in bases) + ".\n"
@@ -182,7 +183,7 @@ def article(base: str) -> str:
 
 
 def arguments(node: ast.FunctionDef | ast.AsyncFunctionDef) -> list[tuple[str, str, str]]:
-    """Name, type and default of each argument; stars belong to the name."""
+    """Returns the name (with any stars), type and default of each argument."""
     given = node.args
     plain = [*given.posonlyargs, *given.args]
     defaults = [None] * (len(plain) - len(given.defaults)) + list(given.defaults)
@@ -204,7 +205,7 @@ def arguments(node: ast.FunctionDef | ast.AsyncFunctionDef) -> list[tuple[str, s
 
 
 def fields(node: ast.ClassDef) -> list[tuple[str, str, str]]:
-    """Those of a data class or a named tuple, as its arguments."""
+    """Returns the fields of a dataclass or named tuple, in the format of arguments()."""
     out, starred = [], False
     for each in node.body:
         if isinstance(each, ast.AnnAssign) and isinstance(each.target, ast.Name):
@@ -244,16 +245,16 @@ def call(name: str, given: list[tuple[str, str, str]], returns: str = "") -> str
 
 
 def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
-    """The docstring, with the types and defaults of the arguments that it explains."""
+    """Renders a docstring, with the types and defaults of the arguments that it documents."""
     doc = ast.get_docstring(node)  # type: ignore[arg-type]
     if not doc:
-        raise Problem(f"{name} has no docstring")
+        raise ReferenceBuildError(f"{name} has no docstring")
     types = {each.lstrip("*"): (hint, default) for each, hint, default in known if each != "*"}
-    out, explained, in_list, in_code = [], set(), False, False
+    out, documented, in_list, in_code = [], set(), False, False
     for line in doc.splitlines():
         word, colon, rest = line.partition(": ")
         if colon and word in types:
-            explained.add(word)
+            documented.add(word)
             if not in_list:
                 out.append("")
             hint, default = types[word]
@@ -277,10 +278,13 @@ def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
             out.append(line[4:] if code else prose(line))
     if in_code:
         out.append("```")
-    silent = [each for each, *_ in known if each not in explained and not each.startswith("*")]
-    if silent:
-        raise Problem(
-            f"the docstring of {name} does not explain {', '.join(silent)}: add a line '{silent[0]}: ...'"
+    undocumented = [
+        each for each, *_ in known if each not in documented and not each.startswith("*")
+    ]
+    if undocumented:
+        raise ReferenceBuildError(
+            f"the docstring of {name} does not document {', '.join(undocumented)}: add a line"
+            f" '{undocumented[0]}: ...'"
         )
     return re.sub(r"\n{3,}", "\n\n", "\n".join(out).strip("\n") + "\n").replace(
         "\n\n```\n", "\n```\n"
@@ -288,7 +292,7 @@ def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
 
 
 def prose(line: str) -> str:
-    """What is code in a sentence is marked: calls, and names with an underscore."""
+    """Formats calls, and names with an underscore, as inline code."""
     parts = re.split(r"(`[^`]*`)", line)
     pattern = r"(?<![\w.\"])((?:[A-Za-z_][\w.]*\([^() ]*\))|\w*[a-z]_\w+|@\w+(?:\([^)]*\))?)"
     parts[::2] = [
@@ -301,5 +305,5 @@ def prose(line: str) -> str:
 if __name__ == "__main__":
     try:
         main()
-    except Problem as problem:
+    except ReferenceBuildError as problem:
         sys.exit(str(problem))

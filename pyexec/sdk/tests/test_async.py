@@ -1,4 +1,4 @@
-"""Calls and handles in an event loop behave as Python's own coroutines do."""
+"""Calls and handles in an event loop behave like native coroutines."""
 
 import asyncio
 import concurrent.futures
@@ -6,7 +6,7 @@ import sys
 import threading
 import unittest
 
-from engine import EngineTest, Refusal, outcome
+from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
 
@@ -24,7 +24,7 @@ def plain(x):
 class AsyncTest(EngineTest):
     def setUp(self):
         super().setUp()
-        self.answers["select"] = lambda params: outcome(value=params["handles"][0]["id"])
+        self.handlers["select"] = lambda params: outcome(value=params["handles"][0]["id"])
 
     def test_calls_and_handles_can_be_awaited(self):
         async def main():
@@ -38,7 +38,7 @@ class AsyncTest(EngineTest):
 
         self.assertEqual(asyncio.run(main()), [f"R:{n}:1" for n in range(2, 7)])
 
-    def test_calls_can_be_given_to_asyncio(self):
+    def test_calls_can_be_passed_to_asyncio_run(self):
         self.assertEqual((asyncio.run(fetch(1)), fetch(1)), ("R:2:1", "R:3:1"))
 
     def test_gather_and_as_completed(self):
@@ -50,7 +50,7 @@ class AsyncTest(EngineTest):
 
         self.assertEqual(asyncio.run(main()), (30, 30, 2))
 
-    def test_calls_are_submitted_before_the_first_is_answered(self):
+    def test_calls_are_submitted_before_the_first_reply(self):
         async def call(i):
             return await (fetch(i) if i % 2 else plain.submit(i))
 
@@ -59,10 +59,10 @@ class AsyncTest(EngineTest):
 
         asyncio.run(main())
         self.assertEqual(
-            [method for method, _ in self.said], 10 * ["submit_execution"] + 10 * ["select"]
+            [method for method, _ in self.received], 10 * ["submit_execution"] + 10 * ["select"]
         )
 
-    def test_several_may_await_one_handle(self):
+    def test_several_coroutines_can_await_one_handle(self):
         async def wait(handle):
             return await handle
 
@@ -72,7 +72,7 @@ class AsyncTest(EngineTest):
 
         self.assertEqual(asyncio.run(main()), 5 * ["R:2:1"])
 
-    def test_other_ways_to_wait_are_refused_with_the_way_out(self):
+    def test_unsupported_waits_raise_with_a_hint(self):
         async def main(wait):
             return await wait([plain.submit(1)])
 
@@ -82,8 +82,8 @@ class AsyncTest(EngineTest):
         ):
             with self.assertRaisesRegex(TypeError, r"use coflux.select\(handles\)"):
                 wait([plain.submit(1)])
-        if sys.version_info >= (3, 11):  # before, asyncio.wait makes the tasks itself
-            with self.assertRaisesRegex(TypeError, r"give it asyncio.ensure_future\(handle\)"):
+        if sys.version_info >= (3, 11):  # earlier versions create the tasks themselves
+            with self.assertRaisesRegex(TypeError, r"pass asyncio.ensure_future\(handle\)"):
                 asyncio.run(main(asyncio.wait))
         done, _ = asyncio.run(
             main(
@@ -92,9 +92,9 @@ class AsyncTest(EngineTest):
         )
         self.assertEqual(len(done), 1)
 
-    def test_the_event_loop_is_not_blocked(self):
+    def test_event_loop_is_not_blocked(self):
         gate = threading.Event()
-        self.answers["select"] = lambda params: gate.wait(60) and outcome(value=1)
+        self.handlers["select"] = lambda params: gate.wait(60) and outcome(value=1)
 
         async def release():
             gate.set()
@@ -104,7 +104,7 @@ class AsyncTest(EngineTest):
 
         self.assertEqual(asyncio.run(main()), [1, None])
 
-    def test_calls_begin_when_awaited_and_wrong_ones_raise_at_once(self):
+    def test_calls_start_when_awaited_and_invalid_ones_raise_immediately(self):
         async def main():
             with self.assertRaisesRegex(TypeError, "missing the argument 'x'"):
                 fetch()
@@ -113,19 +113,23 @@ class AsyncTest(EngineTest):
         asyncio.run(main())
         self.assertEqual(self.sent("submit_execution"), [])
 
-    def test_errors_and_refusals_raise_where_they_are_awaited(self):
+    def test_errors_and_rejections_raise_when_awaited(self):
         async def main(call):
             with self.assertRaisesRegex(call[0], call[1]):
                 await fetch(1)
 
-        self.answers["select"] = lambda params: {"winner": 0, "status": "timeout"}
+        self.handlers["select"] = lambda params: {"winner": 0, "status": "timeout"}
         asyncio.run(main((cf.ExecutionTimeout, "")))
-        self.answers["select"] = lambda params: (_ for _ in ()).throw(Refusal("select_error", "no"))
+        self.handlers["select"] = lambda params: (_ for _ in ()).throw(
+            Refusal("select_error", "no")
+        )
         asyncio.run(main((RuntimeError, "select_error: no")))
 
-    def test_a_call_is_cancelled_with_what_awaits_it(self):
+    def test_cancelling_the_awaiting_task_cancels_the_call(self):
         selected, gate = threading.Event(), threading.Event()
-        self.answers["select"] = lambda params: selected.set() or gate.wait(60) and outcome(value=1)
+        self.handlers["select"] = lambda params: (
+            selected.set() or gate.wait(60) and outcome(value=1)
+        )
 
         async def main():
             waiting = asyncio.create_task(fetch(1))

@@ -2,7 +2,7 @@ import datetime
 import threading
 import unittest
 
-from engine import EngineTest, Refusal, outcome
+from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
 
@@ -20,7 +20,7 @@ def flow():
 class SubmitTest(EngineTest):
     def test_submit_does_not_wait(self):
         gate = threading.Event()
-        self.answers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
+        self.handlers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
         handles = [add.submit(i) for i in range(3)]
         self.assertIn("being submitted", repr(handles[0]))
         gate.set()
@@ -29,7 +29,7 @@ class SubmitTest(EngineTest):
             [p["arguments"][0]["value"] for p in self.sent("submit_execution")], [0, 1, 2]
         )
 
-    def test_what_is_sent(self):
+    def test_request_format(self):
         with cf.group("g"):
             add.submit(1, b=2)
             with cf.group():
@@ -66,7 +66,7 @@ class SubmitTest(EngineTest):
             [{"group_id": 0, "name": "g"}, {"group_id": 1, "name": None}],
         )
 
-    def test_arguments_keep_their_order_and_equal_ones_have_equal_keys(self):
+    def test_arguments_keep_their_order_and_equal_values_have_equal_keys(self):
         for value in ({"b": [{2: 3, 1: 4}], "a": {2, 1}}, {"b": [{1: 4, 2: 3}], "a": {1, 2}}):
             add.submit(value)
         one, two = (params["arguments"][0] for params in self.sent("submit_execution"))
@@ -74,14 +74,15 @@ class SubmitTest(EngineTest):
         self.assertEqual([one["value"]["items"][i] for i in (0, 2)], ["b", "a"])
         self.assertEqual(one["value"]["items"][1][0]["items"], [2, 3, 1, 4])
 
-    def test_an_argument_that_cannot_be_passed_is_named(self):
+    def test_error_names_the_unserializable_argument(self):
         with self.assertRaisesRegex(
-            TypeError, r"^add\(\) was given a generator, which cannot leave its process: use list"
+            TypeError,
+            r"^add\(\) was given a generator, which cannot be sent to another process: use list",
         ):
             add.submit(n for n in range(3))
 
-    def test_refusals_raise_where_the_id_is_needed_each_time(self):
-        self.answers["submit_execution"] = lambda params: (_ for _ in ()).throw(
+    def test_rejection_raises_whenever_the_id_is_needed(self):
+        self.handlers["submit_execution"] = lambda params: (_ for _ in ()).throw(
             Refusal("submit_error", "no")
         )
         handle = add.submit(1)
@@ -94,10 +95,10 @@ class SubmitTest(EngineTest):
         ):
             with self.assertRaisesRegex(RuntimeError, "^submit_error: no$"):
                 use()
-        self.context.settle()  # it was heard already
+        self.context.settle()  # the rejection was already raised
 
-    def test_refusals_raise_at_the_end(self):
-        self.answers["submit_execution"] = lambda params: (_ for _ in ()).throw(
+    def test_unread_rejection_raises_at_the_end(self):
+        self.handlers["submit_execution"] = lambda params: (_ for _ in ()).throw(
             Refusal("submit_error", "x is not supported yet")
         )
         add.submit(1)
@@ -106,7 +107,7 @@ class SubmitTest(EngineTest):
 
     def test_threads_share_a_handle(self):
         gate = threading.Event()
-        self.answers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
+        self.handlers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
         handle, found = add.submit(1), []
         threads = [threading.Thread(target=lambda: found.append(handle.id)) for _ in range(8)]
         for thread in threads:
@@ -117,10 +118,10 @@ class SubmitTest(EngineTest):
         self.assertEqual(found, ["R:2:1"] * 8)
 
     def test_calls_wait_for_the_value(self):
-        self.answers["select"] = lambda params: outcome(value=12)
+        self.handlers["select"] = lambda params: outcome(value=12)
         self.assertEqual(add(2), 12)
 
-    def test_a_finaliser_may_log_in_the_middle_of_a_line(self):
+    def test_finalizer_can_log_in_the_middle_of_a_line(self):
         write, entered = self.channel._write_all, []
 
         def interrupted(data):
@@ -134,14 +135,14 @@ class SubmitTest(EngineTest):
         cf.log_info("outer")
         self.assertEqual([log["template"] for log in self.sent("log")], ["outer", "from within"])
 
-    def test_log_values_that_cannot_be_passed(self):
+    def test_unserializable_log_values(self):
         loop: list = []
         loop.append(loop)
         cf.log_info("{a} {b}", a=loop, b=float("inf"))
-        [said] = self.sent("log")
-        self.assertEqual(said["values"]["a"]["value"], "[[...]]")
+        [received] = self.sent("log")
+        self.assertEqual(received["values"]["a"]["value"], "[[...]]")
 
-    def test_lines_of_threads_stay_whole(self):
+    def test_lines_from_threads_do_not_interleave(self):
         def talk(n):
             for i in range(50):
                 cf.log_info("x" * (n * 20_000) + f"{n} {i}")
@@ -153,21 +154,22 @@ class SubmitTest(EngineTest):
         for thread in threads:
             thread.join(60)
         self.context.settle()
-        said = [log["template"].lstrip("x") for log in self.sent("log")]
+        received = [log["template"].lstrip("x") for log in self.sent("log")]
         for n in range(8):
             self.assertEqual(
-                [text for text in said if text.startswith(f"{n} ")], [f"{n} {i}" for i in range(50)]
+                [text for text in received if text.startswith(f"{n} ")],
+                [f"{n} {i}" for i in range(50)],
             )
         self.assertEqual(self.children, 400)
 
 
 class HandleTest(EngineTest):
-    def select_gives(self, *outcomes):
+    def stub_select(self, *outcomes):
         left = list(outcomes)
-        self.answers["select"] = lambda params: left.pop(0)
+        self.handlers["select"] = lambda params: left.pop(0)
 
-    def test_outcomes_are_kept(self):
-        self.select_gives(None, outcome(value=[1]))
+    def test_outcomes_are_cached(self):
+        self.stub_select(None, outcome(value=[1]))
         one, two = (cf.Execution("R:9:1", "m", "t") for _ in range(2))
         self.assertEqual(one.poll(0.5, default="d"), "d")
         self.assertEqual(one.result(), [1])
@@ -190,14 +192,14 @@ class HandleTest(EngineTest):
             ("dismissed", cf.InputDismissed, "input was dismissed"),
             ("odd", RuntimeError, "unknown select status: odd"),
         ]:
-            self.select_gives({"winner": 0, "status": status})
+            self.stub_select({"winner": 0, "status": status})
             for call in (
                 cf.Execution(status, "m", "t").result,
                 cf.Execution(status, "m", "t").poll,
             ):
                 with self.assertRaisesRegex(kind, f"^{text}$"):
                     call()
-        self.select_gives(
+        self.stub_select(
             {
                 "winner": 0,
                 "status": "timeout",
@@ -208,7 +210,7 @@ class HandleTest(EngineTest):
             cf.ExecutionTimeout, "^execution timed out: clean took longer than its timeout of 2s$"
         ):
             cf.Execution("late", "m", "t").result()
-        self.select_gives(
+        self.stub_select(
             {
                 "winner": 0,
                 "status": "crashed",
@@ -220,22 +222,22 @@ class HandleTest(EngineTest):
         )
         with self.assertRaisesRegex(cf.ExecutionCrashed, "^the process ended without a result"):
             cf.Execution("R:2:1", "m", "t").result()
-        self.select_gives(
+        self.stub_select(
             {"winner": 0, "status": "abandoned", "error": {"type": "", "message": "node c died"}}
         )
         with self.assertRaisesRegex(
             cf.ExecutionAbandoned, "^execution was abandoned: node c died$"
         ):
             cf.Execution("lost", "m", "t").result()
-        self.select_gives(
+        self.stub_select(
             {"winner": 0, "status": "error", "error": {"type": "builtins.KeyError", "message": "k"}}
         )
         with self.assertRaises(KeyError) as caught:
             cf.Execution("e", "m", "t").result()
         self.assertIsInstance(caught.exception, cf.ExecutionError)
 
-    def test_refused_waits(self):
-        self.answers["select"] = lambda params: (_ for _ in ()).throw(
+    def test_rejected_waits(self):
+        self.handlers["select"] = lambda params: (_ for _ in ()).throw(
             Refusal("not_found", "no such execution")
         )
         with self.assertRaisesRegex(RuntimeError, "^not_found: no such execution$"):
@@ -247,7 +249,7 @@ class HandleTest(EngineTest):
             def model_validate(cls, raw):
                 return ("model", raw)
 
-        self.select_gives(
+        self.stub_select(
             *[outcome(value={"type": "set", "items": [1]})] * 2, *[outcome(value="2024-05-01")] * 2
         )
         self.assertEqual(cf.Input("i1").result(), {"type": "set", "items": [1]})
@@ -270,10 +272,10 @@ class HandleTest(EngineTest):
                 use()
         with self.assertRaisesRegex(
             AttributeError,
-            r"is a handle, not the value itself: call its result\(\) and take 'columns'",
+            r"is a handle, not the value itself: call its result\(\) and read 'columns'",
         ):
             handle.columns
-        with self.assertRaisesRegex(TypeError, r"write \[handle\] for one alone"):
+        with self.assertRaisesRegex(TypeError, r"use \[handle\] for a single one"):
             cf.select(handle)
         self.assertEqual(
             (
@@ -288,14 +290,14 @@ class HandleTest(EngineTest):
 
     def test_select(self):
         a, b, c = cf.Execution("a", "m", "t"), cf.Input("b"), cf.Execution("c", "m", "t")
-        self.select_gives(outcome(1, "answer"), outcome(0, 5))
+        self.stub_select(outcome(1, "answer"), outcome(0, 5))
         winner, remaining = cf.select([a, b, c])
         self.assertIs(winner, b)
         self.assertEqual(remaining, [a, c])
         self.assertEqual(b.result(), "answer")
         winner, remaining = cf.select((a, c), cancel_remaining=True)
         self.assertEqual((winner, remaining, a.result()), (a, [c], 5))
-        self.assertEqual(cf.select([a, c]), (a, [c]))  # known: nobody is asked
+        self.assertEqual(cf.select([a, c]), (a, [c]))  # cached, so no request is sent
         sent = self.sent("select")
         self.assertEqual(len(sent), 2)
         self.assertEqual(
@@ -324,7 +326,7 @@ class HandleTest(EngineTest):
         )
 
     def test_suspense(self):
-        self.answers["select"] = lambda params: None
+        self.handlers["select"] = lambda params: None
         handle = cf.Execution("a", "m", "t")
         with cf.suspense(1.5):
             with self.assertRaises(TimeoutError):
@@ -337,7 +339,7 @@ class HandleTest(EngineTest):
         self.assertEqual(sent, [(1500, True), (0, True), (0, False)])
 
     def test_suspend(self):
-        self.answers["suspend"] = lambda params: (_ for _ in ()).throw(
+        self.handlers["suspend"] = lambda params: (_ for _ in ()).throw(
             Refusal("suspend_error", "not supported yet")
         )
         at = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)

@@ -72,7 +72,7 @@ if pydantic is not None:
 
 
 def key(value, paths=None):
-    """The canonical key and whether it is local; None if the ordinary key is enough."""
+    """Returns the canonical key and whether it is local, or None if the ordinary key is enough."""
     with tempfile.TemporaryDirectory() as directory:
         wire = _codec.serialize(value, directory, keyed=True, canonical=True, paths=paths)
     return (wire["canonical"], wire["local"]) if "canonical" in wire else None
@@ -136,7 +136,7 @@ class CanonicalTest(unittest.TestCase):
             self.assertIsNotNone(each, value)
             self.assertEqual(keys.count(each), 1, value)
 
-    def test_the_hash_seed_does_not_matter(self):
+    def test_hash_seed_does_not_matter(self):
         code = "from test_canonical import *; print([key(value) for value in with_sets()])"
         path = os.pathsep.join(
             [
@@ -171,11 +171,11 @@ class CanonicalTest(unittest.TestCase):
             got.strip(), "8149dc892b3b3a5c703a467ba054d64de7ca6a0397e6d809e54da744b6094278"
         )
 
-    def test_plain_values_need_none(self):
+    def test_plain_values_need_no_canonical_key(self):
         for value in (1, "a", [1, {"b": 2, "a": {3}}], b"x", datetime.date(2026, 1, 1)):
             self.assertIsNone(key(value, EnginePaths(cwd="/w/x1")))
 
-    def test_a_large_plain_value_needs_one_only_for_paths(self):
+    def test_large_plain_value_needs_a_canonical_key_only_for_paths(self):
         paths = EnginePaths(cwd="/w/x1")
         with mock.patch.object(_encoder, "MAX_ITEMS", 2):
             self.assertIsNone(key([1, {"a": {"b", "c"}}, True], paths))
@@ -193,13 +193,13 @@ class CanonicalTest(unittest.TestCase):
             one = make()
             self.assert_equal_keys(Box(one, one), Box(make(), make()))
 
-    def test_what_the_ordinary_key_merges_stays_merged(self):
+    def test_equal_ordinary_keys_imply_equal_canonical_keys(self):
         self.assert_equal_keys({"a": Box(1), "b": 2}, {"b": 2, "a": Box(1)})
         self.assert_equal_keys(collections.Counter("ab"), collections.Counter("ba"))
         box, items = Box(1), [1]
         self.assert_equal_keys([box, box, items, items], [Box(1), Box(1), [1], [1]])
 
-    def test_what_a_task_can_tell_apart(self):
+    def test_distinguishable_values_have_distinct_keys(self):
         items, plain, cycle = [1], Plain(1), []
         cycle.append(cycle)
         self.assert_distinct_keys(
@@ -267,7 +267,7 @@ class CanonicalTest(unittest.TestCase):
             KeyError(1),
         )
 
-    def test_a_value_that_cannot_be_walked_keeps_its_ordinary_key(self):
+    def test_value_that_cannot_be_walked_keeps_its_ordinary_key(self):
         chain = None
         for _ in range(220):
             chain = Plain(chain)
@@ -349,7 +349,7 @@ class PathTest(unittest.TestCase):
         paths.add_file(str(file), asset, lambda: unmodified)
         return paths, cwd, temp, file
 
-    def test_attempts_agree(self):
+    def test_keys_match_across_attempts(self):
         def keys(number):
             paths, cwd, temp, file = self.attempt(number)
             values = [
@@ -378,7 +378,7 @@ class PathTest(unittest.TestCase):
         self.assertEqual(len(set(first)), len(first))
         self.assertEqual([local for _, local in first], [False] * 4 + [True] * 13)
 
-    def test_the_content_of_a_file_counts(self):
+    def test_key_depends_on_file_content(self):
         keys = [
             key(str(file), paths)
             for paths, _, _, file in (
@@ -390,7 +390,7 @@ class PathTest(unittest.TestCase):
         self.assertNotEqual(keys[0], keys[1])
         self.assertEqual(keys[2], (keys[0][0], True))
 
-    def test_other_paths_stay(self):
+    def test_other_paths_are_not_replaced(self):
         paths, cwd, _, _ = self.attempt(1)
         for text in (cwd + "2", cwd + "-values", "coflux-file-unknown1/a", "\0<cwd>"):
             self.assertEqual(key(Box([text], text), paths), key(Box([text], text)))

@@ -30,7 +30,7 @@ class ChannelTest(unittest.TestCase):
         self.assertEqual((self.channel.wait(first), self.channel.wait(second)), (1, 2))
         self.assertEqual([json.loads(self.engine.readline())["id"] for _ in range(2)], [1, 2])
 
-    def test_refusal(self):
+    def test_error_reply(self):
         number = self.channel.request("a", {})
         self.answer(id=number, result=None, error={"code": "c", "message": "m"})
         with self.assertRaisesRegex(RequestFailed, "^c: m$"):
@@ -43,7 +43,7 @@ class ChannelTest(unittest.TestCase):
         with self.assertRaisesRegex(RuntimeError, "Connection closed"):
             self.channel.wait(number)
 
-    def test_a_blocked_thread_holds_nobody_up(self):
+    def test_blocked_thread_does_not_block_others(self):
         numbers = [self.channel.request("a", {}) for _ in range(3)]
         results = {}
         threads = [

@@ -1,9 +1,9 @@
-"""Checkpoints: what is said on the wire, and what an attempt finds."""
+"""Checkpoints: their wire messages, and the values that an attempt reads."""
 
 import pickle
 import unittest
 
-from engine import EngineTest, Refusal
+from fake_engine import EngineTest, Refusal
 
 import coflux as cf
 from coflux import _context
@@ -17,7 +17,7 @@ def inline(value):
 
 
 class CheckpointTest(EngineTest):
-    def test_what_an_attempt_finds(self):
+    def test_attempt_reads_stored_values(self):
         self.context.checkpoints = {
             "page": inline(4),
             "done": inline({"type": "set", "items": [1, 2]}),
@@ -41,17 +41,17 @@ class CheckpointTest(EngineTest):
         )
 
     def test_flush(self):
-        self.answers["flush"] = lambda params: {}
+        self.handlers["flush"] = lambda params: {}
         self.assertIsNone(cf.flush())
 
         def refuse(params):
             raise Refusal("flush_error", "too large")
 
-        self.answers["flush"] = refuse
+        self.handlers["flush"] = refuse
         with self.assertRaisesRegex(RuntimeError, "flush_error: too large"):
             cf.flush()
 
-    def test_a_value_that_cannot_be_kept_changes_nothing(self):
+    def test_unserializable_value_changes_nothing(self):
         with self.assertRaisesRegex(TypeError, "the checkpoint 'page'"):
             page.set(page)
         self.assertFalse(page.is_set())
@@ -59,7 +59,7 @@ class CheckpointTest(EngineTest):
     def test_after_the_result(self):
         self.context.finished = True
         for use in (page.get, page.is_set, page.reset, lambda: page.set(1), cf.flush):
-            with self.assertRaisesRegex(RuntimeError, "has its result"):
+            with self.assertRaisesRegex(RuntimeError, "has already returned"):
                 use()
 
 
@@ -71,18 +71,18 @@ class OutsideTest(unittest.TestCase):
         with self.assertRaises(TypeError):
             cf.Checkpoint(3)
 
-    def test_it_cannot_be_passed_on(self):
-        with self.assertRaisesRegex(TypeError, "Pass on its get"):
+    def test_checkpoint_cannot_be_pickled(self):
+        with self.assertRaisesRegex(TypeError, "Pass the result of its get"):
             pickle.dumps(page)
 
     def test_outside_of_a_task(self):
         self.assertIsNone(_context.entered())
         for use in (page.get, page.is_set, page.reset, lambda: page.set(1), cf.flush):
-            with self.assertRaisesRegex(RuntimeError, "inside of a task"):
+            with self.assertRaisesRegex(RuntimeError, "inside a task"):
                 use()
 
     def test_without_a_mesh(self):
-        """A call has its own, and keeps them while it suspends itself."""
+        """Each call has its own checkpoints, which survive a suspension."""
 
         @cf.task
         def inner():

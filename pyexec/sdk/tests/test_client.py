@@ -1,4 +1,4 @@
-"""The client for other programs, with a mesh that is a dict behind some HTTP servers."""
+"""The HTTP client, tested against a fake mesh."""
 
 import asyncio
 import collections
@@ -24,10 +24,10 @@ from coflux._client import _client, _credentials, _runs, _transport
 Point = collections.namedtuple("Point", "x y")
 
 
-class Mesh:
-    """What all nodes know.
+class FakeMesh:
+    """The state that all fake nodes share.
 
-    A workflow returns its first argument; slow ones end when they are released.
+    A workflow returns its first argument; slow ones finish when they are released.
     """
 
     def __init__(self, nodes=1):
@@ -37,7 +37,7 @@ class Mesh:
         self.polls = 0
         self.changed = threading.Condition()
         self.released = set()
-        self.nodes = [Node(self) for _ in range(nodes)]
+        self.nodes = [FakeNode(self) for _ in range(nodes)]
 
     def close(self):
         for node in self.nodes:
@@ -63,8 +63,8 @@ class Mesh:
         return getattr(self, path[5:])(body)
 
     def read_stream(self, workspaceId, streamId, timeoutMs, **query):
-        """Ten numbers, in pages of four, with pauses in which there is nothing new; then an end,
-        which the id of the stream has.
+        """Serves ten numbers in pages of four, with empty pages in between. The stream id contains
+        the close reason.
         """
         first = int(query["from"])
         self.polls += 1
@@ -112,14 +112,15 @@ class Mesh:
         with self.changed:
             self.polls += 1
             self.changed.notify_all()
-            over = {}
+            finished_runs = {}
             self.changed.wait_for(
-                lambda: over.update(self.finished(body["runIds"])) or over, body["timeoutMs"] / 1000
+                lambda: finished_runs.update(self.finished(body["runIds"])) or finished_runs,
+                body["timeoutMs"] / 1000,
             )
-        standing = {"status": "running", "result": None, "reasons": ["no node serves m/slow"]}
+        pending = {"status": "running", "result": None, "reasons": ["no node serves m/slow"]}
         return 200, {
-            "runs": over
-            or {run: {**standing, "executionId": f"{run}:1:1"} for run in body["runIds"]}
+            "runs": finished_runs
+            or {run: {**pending, "executionId": f"{run}:1:1"} for run in body["runIds"]}
         }
 
     def finished(self, ids):
@@ -165,8 +166,8 @@ class Mesh:
         return 200, {}
 
 
-class Node:
-    """One address of the mesh. It can lose replies, refuse, or be gone."""
+class FakeNode:
+    """A fake node. It can drop replies, return errors, or shut down."""
 
     def __init__(self, mesh):
         self.lose, self.refuse, self.open = set(), None, set()
@@ -187,7 +188,7 @@ class Node:
                     handler.end_headers()
                     handler.wfile.write(reply)
                 except OSError:
-                    pass  # the client has gone
+                    pass  # the client has disconnected
 
             do_POST = do_PUT = do_GET
 
@@ -202,7 +203,7 @@ class Node:
         self.thread.start()
 
     def close(self):
-        """As a process that dies: connections end in the middle."""
+        """Simulates a crash: open connections are cut."""
         if self.thread.is_alive():
             self.server.shutdown()
             self.thread.join()
@@ -216,7 +217,7 @@ class Node:
 
 class ClientTest(unittest.TestCase):
     def mesh(self, nodes=1, **options):
-        mesh = Mesh(nodes)
+        mesh = FakeMesh(nodes)
         self.addCleanup(mesh.close)
         return mesh, cf.Client(mesh.nodes[0].address, **options)
 
@@ -238,7 +239,7 @@ class ClientTest(unittest.TestCase):
             with self.assertRaises(kind):
                 next(items)
 
-    def test_values_arrive_as_they_were(self):
+    def test_values_round_trip(self):
         _, client = self.mesh()
         for value in [
             7,
@@ -255,14 +256,14 @@ class ClientTest(unittest.TestCase):
                 got = client.submit("m/echo", value).result(30)
                 self.assertEqual((got, type(got)), (value, type(value)))
 
-    def test_a_lost_reply_starts_nothing_twice(self):
+    def test_lost_reply_does_not_duplicate_the_run(self):
         mesh, client = self.mesh(2)
         client._find_workspace()
         mesh.nodes[0].lose = {"/api/submit_workflow"}
         self.assertEqual(client.submit("m/echo", 7).result(30), 7)
         self.assertEqual(len(mesh.runs), 1)
 
-    def test_the_node_dies_that_is_talked_to(self):
+    def test_failover_when_the_connected_node_dies(self):
         mesh, client = self.mesh(3)
         run = client.submit("m/slow", 7)
         with mesh.changed:
@@ -276,7 +277,7 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(run.result(30), 7)
         self.assertEqual(client.submit("m/echo", 8).result(30), 8)
 
-    def test_a_node_without_majority_is_not_the_only_one(self):
+    def test_failover_when_a_node_has_no_quorum(self):
         mesh, client = self.mesh(2, patience=0)
         client._find_workspace()
         mesh.nodes[0].refuse = 503, {"error": "no_quorum", "message": "no majority can be reached"}
@@ -287,7 +288,7 @@ class ClientTest(unittest.TestCase):
         ):
             client.submit("m/echo", 7)
 
-    def test_refusals_are_pythons_own_exceptions(self):
+    def test_api_errors_become_builtin_exceptions(self):
         mesh, client = self.mesh()
         for workflow, arguments, kind, message in [
             (
@@ -301,15 +302,15 @@ class ClientTest(unittest.TestCase):
                 "m/echo",
                 [(i for i in [])],
                 TypeError,
-                "echo() was given a generator, which cannot leave its process",
+                "echo() was given a generator, which cannot be sent to another process",
             ),
             (
                 "m/echo",
                 [cf.task(len).submit("")],
                 TypeError,
-                "echo() was given something that exists in this process alone",
+                "echo() was given the execution local:",
             ),
-            ("echo", [], ValueError, "'echo' does not name a workflow"),
+            ("echo", [], ValueError, "'echo' is not a valid workflow name"),
         ]:
             with self.subTest(workflow=workflow):
                 with self.assertRaises(kind) as caught:
@@ -320,18 +321,18 @@ class ClientTest(unittest.TestCase):
         mesh.close()
         with self.assertRaisesRegex(
             ConnectionError,
-            rf"^no node of the mesh answers; tried http://{mesh.nodes[0].address} \(.+\): is a node running there",
+            rf"^no node of the mesh responds; tried http://{mesh.nodes[0].address} \(.+\): is a node running there",
         ):
             cf.Client(mesh.nodes[0].address, patience=0).submit("m/echo")
 
-    def test_a_clock_that_differs(self):
+    def test_clock_skew(self):
         mesh, client = self.mesh()
         self.assertEqual(client.submit("m/late", 7).result(30), 7)
         self.assertEqual([key[:10] for key in mesh.runs], [_client._ulid(1000)[:10]])
         self.assertGreater(mesh.refused, _client._ulid(1000))
 
-    def test_another_thread_forgets_the_workspace(self):
-        """As after a refusal, at the worst moment."""
+    def test_another_thread_resets_the_workspace_id(self):
+        """Simulates an API error in another thread, at the worst moment."""
         mesh, client = self.mesh()
         with mock.patch.object(
             client._mesh, "discover_nodes", lambda: setattr(client, "_workspace_id", "")
@@ -339,7 +340,7 @@ class ClientTest(unittest.TestCase):
             client.submit("m/echo", 7)
         self.assertEqual([body["workspaceId"] for _, body in mesh.runs.values()], ["W1"])
 
-    def test_errors_are_those_of_the_workflow(self):
+    def test_result_raises_the_workflow_exception(self):
         _, client = self.mesh()
         run = client.submit("m/fails")
         with self.assertRaises(KeyError) as caught:
@@ -376,14 +377,14 @@ class ClientTest(unittest.TestCase):
             with self.assertRaises(asyncio.TimeoutError):
                 await asyncio.wait_for(slow, 0.01)
             if sys.version_info >= (3, 11):
-                with self.assertRaisesRegex(TypeError, r"give it asyncio.ensure_future\(run\)"):
+                with self.assertRaisesRegex(TypeError, r"pass asyncio.ensure_future\(run\)"):
                     await asyncio.wait([slow])
             mesh.release(slow.id)  # it was not cancelled
             return await asyncio.gather(*runs), await slow
 
         self.assertEqual(asyncio.run(main()), (list(range(20)), 7))
 
-    def test_a_run_that_cannot_begin_says_why(self):
+    def test_queued_run_logs_the_reason(self):
         mesh, client = self.mesh()
         with (
             mock.patch.object(_runs, "POLL_TIMEOUT", 0.01),
@@ -432,23 +433,23 @@ class ClientTest(unittest.TestCase):
             [json.loads(text)["data"] for _, text in body["arguments"]],
             [7, {"type": "tuple", "items": [8]}],
         )
-        with self.assertRaisesRegex(ValueError, "priority is a number from 0 to 9, not 10"):
+        with self.assertRaisesRegex(ValueError, "priority must be a number from 0 to 9, not 10"):
             client.with_priority(10)
 
-    def test_what_nobody_can_ask_about_is_not_waited_for(self):
+    def test_unreferenced_runs_are_not_polled(self):
         _, client = self.mesh()
         with mock.patch.object(_runs, "POLL_TIMEOUT", 0.01):
             client.submit("m/slow", 1)
             end = time.monotonic() + 30
-            while client._watch._thread is not None:
+            while client._poller._thread is not None:
                 self.assertLess(time.monotonic(), end)
                 time.sleep(0.01)
 
-    def test_a_fork_waits_by_itself(self):
+    def test_forked_child_starts_its_own_poller(self):
         mesh, client = self.mesh()
         run = client.submit("m/slow", 1)
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # Python warns of forks where threads are
+            warnings.simplefilter("ignore")  # Python warns about forking with threads
             child = os.fork()
         if child == 0:
             try:
@@ -476,11 +477,11 @@ class AddressTest(unittest.TestCase):
         for bad in ["", "a b", "ftp://a", "a:port", "a/b", "http://a?b", "me@a", ":7777"]:
             with (
                 self.subTest(bad=bad),
-                self.assertRaisesRegex(ValueError, "is not the address of a node"),
+                self.assertRaisesRegex(ValueError, "is not a valid node address"),
             ):
                 _transport.parse(bad)
 
-    def test_proxies_are_for_other_networks(self):
+    def test_local_addresses_bypass_the_proxy(self):
         proxies = {
             "http": "http://proxy:3128",
             "https": "http://proxy:3129",
@@ -495,8 +496,8 @@ class AddressTest(unittest.TestCase):
         self.assertEqual(_transport.proxy_for("https", "example.com", proxies), "http://proxy:3129")
         self.assertIsNone(_transport.proxy_for("http", "example.com", {}))
 
-    def test_what_a_proxy_is_asked(self):
-        """Nothing is connected here."""
+    def test_proxy_request_format(self):
+        """No connection is opened."""
         proxies = {"http": "http://me:pass%20word@proxy:3128", "https": "proxy:3129"}
         with mock.patch.object(_transport.urllib.request, "getproxies", lambda: proxies):
             headers = {}
@@ -528,7 +529,7 @@ class AddressTest(unittest.TestCase):
                 ("localhost", "/api/nodes", "shop.localhost:7777"),
             )
 
-    def test_settings_are_those_of_the_command_line(self):
+    def test_settings_match_the_command_line(self):
         given = {
             "COFLUX_HOST": "shop.localhost:8000",
             "COFLUX_TOKEN": "secret",
@@ -554,7 +555,7 @@ class AddressTest(unittest.TestCase):
         ):
             cf.Client()
 
-    def test_a_token_of_a_mesh_means_https(self):
+    def test_mesh_token_implies_https(self):
         token = "cflx_" + "A" * 64
         with mock.patch.dict(os.environ, COFLUX_TOKEN=token, COFLUX_CONFIG="/nothing/here"):
             client = cf.Client("10.0.0.1,localhost,http://b:1")
@@ -566,7 +567,7 @@ class AddressTest(unittest.TestCase):
         for other in ("secret", "cflx_x", "cflj_" + "A" * 64, ""):
             self.assertEqual(_credentials.mesh_of(other), b"", other)
 
-    def test_the_saved_login(self):
+    def test_saved_login(self):
         with tempfile.TemporaryDirectory() as home:
             config = os.path.join(home, ".config")
             os.makedirs(os.path.join(config, "coflux"))
@@ -575,18 +576,18 @@ class AddressTest(unittest.TestCase):
                     '{"current":"a:7777","contexts":{"a:7777":{"url":"https://a:7777","token":"one"},"b:1":{"url":"https://b:1","token":"two"}}}'
                 )
             with mock.patch.dict(os.environ, XDG_CONFIG_HOME=config, COFLUX_CONFIG="/nothing/here"):
-                usual, second, third = cf.Client(), cf.Client("b:1"), cf.Client("c")
-            for home_is in ({"HOME": home}, {"HOME": "", "USERPROFILE": home}):
-                with mock.patch.dict(os.environ, home_is, XDG_CONFIG_HOME=""):
+                default, second, third = cf.Client(), cf.Client("b:1"), cf.Client("c")
+            for home_variables in ({"HOME": home}, {"HOME": "", "USERPROFILE": home}):
+                with mock.patch.dict(os.environ, home_variables, XDG_CONFIG_HOME=""):
                     self.assertEqual(_credentials.logins()["current"], "a:7777")
         self.assertEqual(
-            (str(usual._mesh._nodes[0]), usual._mesh._headers["Authorization"]),
+            (str(default._mesh._nodes[0]), default._mesh._headers["Authorization"]),
             ("https://a:7777", "Bearer one"),
         )
         self.assertEqual(second._mesh._headers["Authorization"], "Bearer two")
         self.assertNotIn("Authorization", third._mesh._headers)
 
-    def test_the_workspace_of_the_saved_login(self):
+    def test_saved_login_provides_the_workspace(self):
         logins = {
             "current": "a:7777",
             "contexts": {
@@ -603,7 +604,7 @@ class AddressTest(unittest.TestCase):
             with mock.patch.dict(os.environ, COFLUX_WORKSPACE="staging"):
                 self.assertEqual(cf.Client()._workspace, "staging")
 
-    def test_the_nodes_of_the_saved_login(self):
+    def test_saved_login_provides_the_nodes(self):
         login = {
             "url": "https://a:7777",
             "token": "one",
@@ -626,7 +627,7 @@ class AddressTest(unittest.TestCase):
                     "Authorization" in cf.Client(address)._mesh._headers, known, address
                 )
 
-    def test_the_configuration_file(self):
+    def test_configuration_file(self):
         with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
             file.write('host = "mesh.example.com"\nsecure = true\nworkspace = "staging"\n')
             file.flush()
@@ -642,7 +643,7 @@ class AddressTest(unittest.TestCase):
         )
 
     @unittest.skipIf(sys.version_info < (3, 11), "the file is not read")
-    def test_a_slip_in_the_configuration_file(self):
+    def test_configuration_file_with_bom_or_unknown_key(self):
         with (
             tempfile.NamedTemporaryFile("wb") as file,
             mock.patch.dict(os.environ, COFLUX_CONFIG=file.name, COFLUX_HOST="mesh\r"),
@@ -656,7 +657,7 @@ class AddressTest(unittest.TestCase):
             file.write(b'workspase = "staging"\r\n')
             file.flush()
             with self.assertRaisesRegex(
-                ValueError, "unknown key 'workspase': the keys are host, .* blobs$"
+                ValueError, "unknown key 'workspase': valid keys are host, .* blobs$"
             ):
                 cf.Client()
 

@@ -37,18 +37,18 @@ def python(code: str) -> str:
     ).stdout.strip()
 
 
-class Clone(unittest.TestCase):
-    def test_the_parent_is_the_parents(self) -> None:
-        said = python(FORK)
-        if said == "impossible":
-            self.skipTest("this machine or its libc is not known")
-        _, status = os.waitpid(int(said), 0)  # fails if it is not our child
+class CloneTest(unittest.TestCase):
+    def test_child_is_a_sibling(self) -> None:
+        output = python(FORK)
+        if output == "impossible":
+            self.skipTest("unsupported architecture or libc")
+        _, status = os.waitpid(int(output), 0)  # fails if it is not our child
         self.assertEqual(os.waitstatus_to_exitcode(status), 7)
 
     @unittest.skipUnless(
-        sys.platform == "linux" and os.confstr("CS_GNU_LIBC_VERSION"), "needs a library of glibc's"
+        sys.platform == "linux" and os.confstr("CS_GNU_LIBC_VERSION"), "needs glibc"
     )
-    def test_libraries_of_others_are_seen(self) -> None:
+    def test_third_party_libraries_are_detected(self) -> None:
         self.assertIn("libresolv.so.2", python(LIBRARY))
 
 

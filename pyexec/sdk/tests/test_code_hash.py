@@ -1,4 +1,4 @@
-"""Which changes of code make results of Cache(code=True) unusable."""
+"""Which code changes invalidate the results of Cache(code=True)."""
 
 import json
 import os
@@ -63,9 +63,9 @@ FILES = {
 
 class CodeHashTest(unittest.TestCase):
     def version(self, file="", old="", new="", seed="1"):
-        """What the cache compares, after a change of a file.
+        """Returns the cache version after a change to a file.
 
-        Each time the files lie elsewhere, as those of a deployment do.
+        The files are in a new directory each time, as in a deployment.
         """
         with tempfile.TemporaryDirectory() as directory:
             for name, text in FILES.items():
@@ -127,7 +127,7 @@ class CodeHashTest(unittest.TestCase):
                     self.version(file, old, new), before
                 )
 
-    def test_a_version_beside_it_counts(self):
+    def test_explicit_version_is_combined_with_the_hash(self):
         def options(**cache):
             return cf.task(cache=cf.Cache(**cache))(_function).wire()["cache"]
 

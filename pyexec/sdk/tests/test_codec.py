@@ -52,8 +52,8 @@ class Account:
 
 
 @dataclasses.dataclass
-class Leaner:
-    """It leaves out what cannot be pickled."""
+class PartlyPicklable:
+    """Omits its unpicklable field when it is pickled."""
 
     number: int
     lock: object = None
@@ -63,7 +63,7 @@ class Leaner:
 
 
 class Unloaded:
-    """A field that cannot be read, as that of a row whose session is closed."""
+    """A field that cannot be read, like a field of a row whose session is closed."""
 
     def __get__(self, row, kind=None):
         if row is None:
@@ -97,7 +97,7 @@ class Bare(dict):
 
 
 class Zone(datetime.tzinfo):
-    """A zone that is none of Python's own, as those of dateutil and pytz."""
+    """A third-party time zone, like those of dateutil and pytz."""
 
     def utcoffset(self, moment):
         return datetime.timedelta(hours=1)
@@ -116,7 +116,7 @@ def target():
 
 class Outer:
     class Model:
-        """What of pydantic's models matters here."""
+        """The relevant part of the pydantic model interface."""
 
         def __init__(self, text):
             self.text = text
@@ -153,18 +153,18 @@ class CodecTest(unittest.TestCase):
         self.addCleanup(directory.cleanup)
         self.directory = directory.name
 
-    def both(self, value):
+    def round_trip(self, value):
         wire = _codec.serialize(value, self.directory)
         return wire, _codec.deserialize(json.loads(json.dumps(wire)))
 
     def test_vectors(self):
-        """vectors.json holds what values look like on the wire; fragments with their content in
-        place of the file.
+        """vectors.json has the wire format of values, with fragment contents in place of file
+        names.
         """
         for vector in vectors():
             with self.subTest(vector["python"]):
                 value = eval(vector["python"], NAMES)
-                wire, got = self.both(value)
+                wire, got = self.round_trip(value)
                 self.assertEqual(json.dumps(wire["value"]), json.dumps(vector["value"]))
                 references = wire["references"]
                 for reference in references:
@@ -184,7 +184,7 @@ class CodecTest(unittest.TestCase):
                     )
 
     def test_lone_surrogates(self):
-        self.assertEqual(self.both("\ud800")[1], "\ud800")
+        self.assertEqual(self.round_trip("\ud800")[1], "\ud800")
 
     def test_large_values_go_into_files(self):
         self.assertEqual(_codec.serialize("x" * (65536 - 2), self.directory)["type"], "inline")
@@ -194,18 +194,20 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(_codec.deserialize(wire), "x" * 65536)
 
     def test_pickled(self):
-        wire, got = self.both([range(3), 1 + 2j])
+        wire, got = self.round_trip([range(3), 1 + 2j])
         self.assertEqual(got, [range(3), 1 + 2j])
         self.assertEqual(
             [(r[1], r[3] > 0, r[4]) for r in wire["references"]],
             [("pickle", True, {"type": "range"}), ("pickle", True, {"type": "complex"})],
         )
         handle = cf.Execution("R:2:1", "m", "t")
-        self.assertEqual(self.both(Thing(handle))[1].x, handle)
-        self.assertEqual(self.both(Thing(cf.Input[int]("i")))[1].x.__orig_class__, cf.Input[int])
+        self.assertEqual(self.round_trip(Thing(handle))[1].x, handle)
+        self.assertEqual(
+            self.round_trip(Thing(cf.Input[int]("i")))[1].x.__orig_class__, cf.Input[int]
+        )
 
     def test_small_objects_have_a_repr(self):
-        """It is for people, so the key of a cache does not depend on it."""
+        """The repr is only for display, so cache keys do not depend on it."""
         for value, text in [
             (pathlib.Path("b.csv"), "b.csv"),
             (uuid.SafeUUID.safe, "SafeUUID.safe"),
@@ -229,10 +231,10 @@ class CodecTest(unittest.TestCase):
             (wire["value"], _codec.deserialize(wire)), (["b.csv"], [pathlib.Path("b.csv")])
         )
 
-    def test_views_of_dicts(self):
+    def test_dict_views(self):
         value = {"x": 1, (2,): [3]}
         for view in (value.keys(), value.values(), value.items()):
-            wire, got = self.both(view)
+            wire, got = self.round_trip(view)
             self.assertEqual((type(got), list(got)), (type(view), list(view)))
             self.assertEqual(len(wire["value"]), 2)
             self.assertEqual(
@@ -240,8 +242,8 @@ class CodecTest(unittest.TestCase):
                 list(view),
             )
 
-    def test_a_list_that_occurs_twice_stays_one(self):
-        """The key is that of equal lists, because it always was."""
+    def test_shared_list_keeps_its_identity(self):
+        """For compatibility, the key is the same as for two equal lists."""
         for shared in ([1], {"a": 1}, {1}):
             for keyed in (False, True):
                 wire = _codec.serialize([shared, shared], self.directory, keyed=keyed)
@@ -257,7 +259,7 @@ class CodecTest(unittest.TestCase):
         self.assertNotIn("exact", _codec.serialize([[1], [1]], self.directory, keyed=True))
 
     def test_subclasses_of_built_in_types(self):
-        """They arrive as they are, and people and other programs see the built-in type."""
+        """They round-trip exactly, and their JSON is that of the built-in type."""
         config = Config(a=1)
         config.source = "x"
         berlin = zoneinfo.ZoneInfo("Europe/Berlin")
@@ -290,15 +292,13 @@ class CodecTest(unittest.TestCase):
                         wire.get("value"), wire.get("value") if shown is None else shown
                     )
         self.assertEqual(got[0]._fields, ("x", "y"))
-        noon = self.both(datetime.datetime(2026, 3, 28, 12, tzinfo=berlin))[1] + datetime.timedelta(
-            days=1
-        )
+        noon = self.round_trip(datetime.datetime(2026, 3, 28, 12, tzinfo=berlin))[
+            1
+        ] + datetime.timedelta(days=1)
         self.assertEqual(noon.isoformat(), "2026-03-29T12:00:00+02:00")
 
-    def test_objects_that_people_can_read(self):
-        """They arrive as they are, and people and other programs see their JSON. Keys are made of
-        the objects themselves.
-        """
+    def test_objects_with_a_display_form(self):
+        """They round-trip exactly and have JSON for display. Keys are computed from the objects."""
         secret = Account("Joe", "1234")
         ring = Thing([])
         ring.x.append(ring)
@@ -326,41 +326,43 @@ class CodecTest(unittest.TestCase):
             _codec.serialize(secret, self.directory, shown=True)["value"],
             {"type": "dict", "items": ["name", "Joe"]},
         )
-        got = self.both(ring)[1]
+        got = self.round_trip(ring)[1]
         self.assertIs(got.x[0], got)
-        self.assertEqual(self.both(Leaner(1, threading.Lock()))[1].number, 1)
+        self.assertEqual(self.round_trip(PartlyPicklable(1, threading.Lock()))[1].number, 1)
 
-    def test_objects_that_people_cannot_read(self):
+    def test_objects_without_a_display_form(self):
         """They are pickled."""
-        wire, got = self.both([Row(7)])
+        wire, got = self.round_trip([Row(7)])
         self.assertEqual((wire["value"], got[0].number), ([{"type": "ref", "index": 0}], 7))
         deep = Thing(0)
         for _ in range(300):
             deep = Thing(deep)
-        wire, got = self.both([deep])
+        wire, got = self.round_trip([deep])
         self.assertEqual(wire["value"], {"type": "ref", "index": 0})
         for _ in range(300):
             got = got[0] if type(got) is list else got.x
         self.assertEqual(got.x, Thing(0))
 
-    def test_numbers_of_numpy(self):
+    def test_numpy_numbers(self):
         try:
             import numpy
         except ImportError:
             self.skipTest("numpy is not installed")
         value = [numpy.int64(7), numpy.bool_(False), numpy.float32(0.5), numpy.float64(1.5)]
-        wire, got = self.both(value)
+        wire, got = self.round_trip(value)
         self.assertEqual((got, list(map(type, got))), (value, list(map(type, value))))
         self.assertEqual((wire["value"], wire["references"]), ([7, False, 0.5, 1.5], []))
 
-    @unittest.skipIf(sys.version_info < (3, 11), "pickle itself asks such objects for __getstate__")
-    def test_values_are_not_asked_for_attributes(self):
+    @unittest.skipIf(
+        sys.version_info < (3, 11), "pickle itself probes such objects for __getstate__"
+    )
+    def test_values_are_not_probed_for_attributes(self):
         for keyed in (False, True):
             got = _codec.deserialize(_codec.serialize(Bare(a=1), self.directory, keyed=keyed))
             self.assertEqual((type(got), got.a), (Bare, 1))
 
     def test_keys(self):
-        """Equal arguments have equal keys, in whatever order their dicts are; others have others."""
+        """Keys are equal exactly if the arguments are, regardless of dict order."""
 
         def key(value):
             wire = _codec.serialize(value, self.directory, keyed=True)
@@ -389,8 +391,8 @@ class CodecTest(unittest.TestCase):
         ]
         self.assertEqual(len({key(value) for value in different}), len(different))
 
-    def test_an_object_that_occurs_twice_stays_one(self):
-        """Its class does not say when two objects are equal, so only the object itself is."""
+    def test_shared_object_keeps_its_identity(self):
+        """Its class does not define __eq__, so it compares by identity."""
         nodes = [types.SimpleNamespace(), Node(), Node()]
         for keyed in (False, True):
             got = _codec.deserialize(
@@ -410,7 +412,7 @@ class CodecTest(unittest.TestCase):
         )
         self.assertEqual(len(_codec.serialize([Node, Node], self.directory)["references"]), 2)
 
-    def test_many_objects_are_one_file(self):
+    def test_many_objects_are_pickled_into_one_file(self):
         handle = cf.Execution("R:2:1", "m", "t")
         value = [[Thing(n), handle if n == 500 else b"x"] for n in range(1000)]
         for keyed in (False, True):
@@ -421,14 +423,14 @@ class CodecTest(unittest.TestCase):
             self.assertEqual(_codec.deserialize(wire), value)
         self.assertEqual(len(os.listdir(self.directory)), 2)
 
-    def test_many_items_are_one_file(self):
-        """Equal ones have equal keys. Where only people read them they stay JSON."""
+    def test_many_items_are_pickled_into_one_file(self):
+        """Equal values have equal keys. Values that are only displayed stay JSON."""
         value = {
             "rows": [{"n": n, "text": str(n)} for n in range(100)],
             "more": [cf.Execution("R:2:1", "m", "t"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30))],
         }
         with mock.patch.object(_encoder, "MAX_ITEMS", 200):
-            wire, got = self.both(value)
+            wire, got = self.round_trip(value)
             self.assertEqual(got, value)
             self.assertEqual(
                 [reference[0] for reference in wire["references"]],
@@ -453,18 +455,18 @@ class CodecTest(unittest.TestCase):
             self.assertNotEqual(wires[0]["key"], wires[2]["key"])
             with self.assertRaisesRegex(
                 TypeError,
-                "returned a list, which cannot leave its process: it cannot be pickled .*generator",
+                "returned a list, which cannot be sent to another process: it cannot be pickled .*generator",
             ):
                 _codec.serialize(
                     [*range(300), (n for n in "")], self.directory, source="rows() returned"
                 )
 
-    def test_what_cannot_be_passed(self):
-        """It raises, and says what to write instead; where only people read it, it is described."""
+    def test_unserializable_values(self):
+        """They raise an error with advice. Values that are only displayed fall back to repr."""
         for value, message in [
             (
                 (n for n in range(3)),
-                r"^rows\(\) returned a generator, which cannot leave its process: use list\(...\), or coflux.stream",
+                r"^rows\(\) returned a generator, which cannot be sent to another process: use list\(...\), or coflux.stream",
             ),
             (
                 [threading.Lock().acquire],
@@ -489,10 +491,10 @@ class CodecTest(unittest.TestCase):
 
     def test_functions_and_targets_by_name(self):
         for value in (vectors, Thing, target):
-            self.assertIs(self.both([value])[1][0], value)
+            self.assertIs(self.round_trip([value])[1][0], value)
 
     def test_functions_that_cannot_be_imported(self):
-        """They arrive with what they have taken from around them, and equal ones have equal keys."""
+        """They keep their closures, and equal functions have equal keys."""
 
         def made(limit):
             def factorial(n, *, by=1):
@@ -500,36 +502,36 @@ class CodecTest(unittest.TestCase):
 
             factorial.unit = "one"
             return [
-                lambda x, most=7: min(x, limit, most),
+                lambda x, maximum=7: min(x, limit, maximum),
                 factorial,
                 lambda: vectors.__name__,
                 collections.defaultdict(lambda: limit),
             ]
 
-        smallest, factorial, name, counts = self.both(made(5))[1]
+        smallest, factorial, name, counts = self.round_trip(made(5))[1]
         self.assertEqual(
             (smallest(9), smallest(9, 3), factorial(5), factorial.unit, name(), counts["x"]),
             (5, 3, 120, "one", "vectors", 5),
         )
-        self.assertEqual(self.both(smallest)[1](2), 2)
-        self.assertEqual(self.both(lambda items: items[1:3])[1]([1, 2, 3, 4]), [2, 3])
+        self.assertEqual(self.round_trip(smallest)[1](2), 2)
+        self.assertEqual(self.round_trip(lambda items: items[1:3])[1]([1, 2, 3, 4]), [2, 3])
         wires = [_codec.serialize(made(limit), self.directory) for limit in (5, 5, 6)]
         contents = [pathlib.Path(wire["references"][0][2]).read_bytes() for wire in wires]
         self.assertTrue(contents[0] == contents[1] != contents[2])
         with mock.patch.object(sys, "version_info", (3, 9)):
             wire = _codec.serialize(smallest, self.directory)
-        with self.assertRaisesRegex(ValueError, "comes from Python 3.9, and here is Python 3"):
+        with self.assertRaisesRegex(ValueError, "comes from Python 3.9, but this is Python 3"):
             _codec.deserialize(wire)
 
         def script(): ...
 
         script.__module__ = "__main__"
         with self.assertRaisesRegex(
-            TypeError, "is in a script, and other processes cannot import that"
+            TypeError, "is defined in a script, which other processes cannot import"
         ):
-            self.both(script)
+            self.round_trip(script)
 
-    def test_paths_of_python_3_13(self):
+    def test_paths_pickled_by_python_3_13(self):
         path = _wire.write_file(
             pickle.dumps(pathlib.Path("x"), 2).replace(b"cpathlib\n", b"cpathlib._local\n"),
             self.directory,
@@ -537,15 +539,16 @@ class CodecTest(unittest.TestCase):
         )
         self.assertEqual(_fragments.decode("pickle", path, {}), pathlib.Path("x"))
 
-    def test_what_cannot_be_read(self):
+    def test_unloadable_value(self):
         path = _wire.write_file(b"cabsent\nRow\n.", self.directory, "")
         with self.assertRaisesRegex(
             ValueError,
-            "a value of the type Row cannot be read here: ModuleNotFoundError: No module named 'absent'",
+            "a value of type Row cannot be read here: ModuleNotFoundError: No module named"
+            " 'absent'",
         ):
             _fragments.decode("pickle", path, {"type": "Row"})
 
-    def test_models_of_other_adapters(self):
+    def test_models_from_other_adapters(self):
         """The JSON of a model, with the name of its class."""
         path = _wire.write_file(b'{"text": "x"}', self.directory, "")
         got = _fragments.decode("json", path, {"model": f"{__name__}.Outer.Model"})
@@ -562,9 +565,9 @@ class CodecTest(unittest.TestCase):
 
         with self.assertRaisesRegex(
             TypeError,
-            "a Local, which cannot leave its process: define the class at the top level of a module",
+            "a Local, which cannot be sent to another process: define the class at the top level of a module",
         ):
-            self.both(Local())
+            self.round_trip(Local())
 
     def test_references(self):
         for value in (
@@ -572,7 +575,7 @@ class CodecTest(unittest.TestCase):
             cf.Asset("Ax", cf.AssetMetadata("n", 2, 30)),
             cf.Asset("Ax", cf.AssetMetadata(None, 2, 30)),
         ):
-            wire, got = self.both([value])
+            wire, got = self.round_trip([value])
             self.assertEqual((got, type(got[0])), ([value], type(value)))
         self.assertEqual(wire["references"], [["asset", "Ax", None, 2, 30]])
         self.assertEqual(got[0].metadata, (None, 2, 30))
@@ -583,15 +586,15 @@ class CodecTest(unittest.TestCase):
         }
         self.assertEqual(_codec.deserialize(unnamed).metadata, cf.AssetMetadata(None, 1, 2))
 
-    def test_refused(self):
+    def test_invalid_values_are_rejected(self):
         loop: list = []
         loop.append(loop)
         with self.assertRaisesRegex(ValueError, "contains itself"):
-            self.both(loop)
+            self.round_trip(loop)
 
-    def test_numbers_that_json_does_not_have(self):
+    def test_non_finite_numbers(self):
         inf = float("inf")
-        wire, got = self.both([float("nan"), inf, 1.5, -inf, inf, float("nan")])
+        wire, got = self.round_trip([float("nan"), inf, 1.5, -inf, inf, float("nan")])
         self.assertEqual(str(got), "[nan, inf, 1.5, -inf, inf, nan]")
         self.assertEqual([r[1] for r in wire["references"]], ["pickle"] * 3)
 
@@ -610,7 +613,7 @@ class CodecTest(unittest.TestCase):
         self.assertIsNone(_codec.deserialize(referring()))
         self.assertIsNone(_codec.deserialize(referring(["fragment", "odd", "/x", 1, {}])))
         self.assertIsNone(_codec.deserialize(referring(["fragment", "bytes", None, 1, {}])))
-        with self.assertRaisesRegex(TypeError, "a reference of kind odd is not known"):
+        with self.assertRaisesRegex(TypeError, "a reference of kind odd is not supported"):
             _codec.deserialize(referring(["odd", 1]))
 
     def test_older_formats(self):
@@ -642,7 +645,7 @@ class CodecTest(unittest.TestCase):
 
 
 class JsonTest(unittest.TestCase):
-    def test_both_ways_agree(self):
+    def test_accelerated_and_fallback_implementations_agree(self):
         dumps, loads = _json._fall_back()
         for value in [
             None,
@@ -659,7 +662,7 @@ class JsonTest(unittest.TestCase):
             self.assertEqual(_json.loads(dumps(value)), value)
             self.assertEqual(loads(_json.dumps(value)), value)
         self.assertEqual(
-            _json.dumps.__qualname__, "_build.<locals>.dumps", "the fast way is not used"
+            _json.dumps.__qualname__, "_build.<locals>.dumps", "the C accelerator is not used"
         )
 
     def test_invalid_strings(self):

@@ -94,7 +94,7 @@ class CompatTest(unittest.TestCase):
         return answered
 
     def test_builds(self):
-        """One client asks them all, so nothing that it has learned from one may count for the next."""
+        """One client talks to all builds, so it must not cache what a build supports."""
         for builds, path, body, want, requests in [
             ("current", SUBMIT, LABELED, "current", 1),
             ("current", SUBMIT, {**LABELED, "color": False}, "color", 1),

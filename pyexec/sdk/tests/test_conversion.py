@@ -1,4 +1,4 @@
-"""JSON from outside becomes what the annotations say."""
+"""Converting external JSON arguments to their annotated types."""
 
 import dataclasses
 import datetime
@@ -37,10 +37,10 @@ DAY = datetime.date(2026, 3, 1)
 
 
 class ConversionTest(unittest.TestCase):
-    def test_keys_that_mean_the_same(self):
+    def test_keys_that_collide_after_conversion(self):
         def pay(amounts: dict[int, float]): ...
 
-        with self.assertRaisesRegex(TypeError, "several of its keys mean the same"):
+        with self.assertRaisesRegex(TypeError, "several of its keys are equal after conversion"):
             _conversion.convert("pay", pay, [{"1": 2, "01": 3}])
 
     def test_kinds(self):
@@ -94,7 +94,7 @@ class ConversionTest(unittest.TestCase):
                 self.assertEqual(got, [want])
                 self.assertIs(type(got[0]), type(want))
 
-    def test_stars(self):
+    def test_variadic_parameters(self):
         def fn(a, *days: datetime.date, key: Color = Color.RED, **others: pathlib.Path):
             pass
 
@@ -103,19 +103,19 @@ class ConversionTest(unittest.TestCase):
             _conversion.convert("fn", fn, given), [1, [DAY], Color.RED, {"p": pathlib.Path("x")}]
         )
 
-    def test_defaults_that_json_does_not_have(self):
+    def test_non_json_defaults(self):
         def fn(a, color: Color = Color.RED, b=1):
             pass
 
         given = _codec.deserialize({"type": "inline", "value": [{"type": "default"}]})
         self.assertEqual(_conversion.convert("fn", fn, [0, *given, 2]), [0, Color.RED, 2])
 
-    def test_what_does_not_fit_is_named(self):
+    def test_error_names_the_invalid_argument(self):
         def fn(day: datetime.date):
             pass
 
         with self.assertRaisesRegex(
-            TypeError, r"^fn\(\) was given 'soon' for 'day', which cannot become date: "
+            TypeError, r"^fn\(\) was given 'soon' for 'day', which cannot be converted to date: "
         ):
             _conversion.convert("fn", fn, ["soon"])
 

@@ -11,7 +11,7 @@ except ImportError:
 
 @unittest.skipIf(pandas is None, "pandas is not installed")
 class PreviewTest(unittest.TestCase):
-    def test_a_dataframe_result_has_a_preview(self):
+    def test_dataframe_result_has_a_preview(self):
         frame = pandas.DataFrame(
             {
                 "region": ["eu", None] * 600,
@@ -35,7 +35,7 @@ class PreviewTest(unittest.TestCase):
             # Arguments get no preview.
             self.assertNotIn("table", _codec.serialize(frame, directory, keyed=True)["value"])
 
-    def test_a_meaningful_index_is_shown(self):
+    def test_meaningful_index_is_shown(self):
         frame = pandas.DataFrame({"a": ["x", "y"], "b": [1, 2], "c": [3.5, float("inf")]})
         self.assertEqual(
             _dataframe_preview.preview(frame.set_index("a")),
@@ -52,7 +52,7 @@ class PreviewTest(unittest.TestCase):
         )
         self.assertEqual(_dataframe_preview.preview(frame["b"])["columns"], ["b"])
 
-    def test_large_ones_are_cut(self):
+    def test_large_dataframes_are_truncated(self):
         table = _dataframe_preview.preview(
             pandas.DataFrame({f"column {i}": ["long " * 100] * 50 for i in range(3000)})
         )

@@ -1,4 +1,4 @@
-"""What is said of files that an execution does not find."""
+"""Hints for files that an execution does not find."""
 
 import os
 import sqlite3
@@ -21,7 +21,7 @@ class ErrorHintsTest(unittest.TestCase):
         for path in ("project/shop/data/beside.csv", "project/above.csv", "home/there.csv"):
             open(os.path.join(self.root, path), "w").close()
         self.addCleanup(os.chdir, os.getcwd())
-        os.chdir(os.path.join(self.root, "scratch/x7"))  # as nodes call it
+        os.chdir(os.path.join(self.root, "scratch/x7"))  # named as on a node
 
     def hint(self, fail):
         try:
@@ -53,45 +53,49 @@ class ErrorHintsTest(unittest.TestCase):
                 "Both", (_errors.ExecutionError, FileNotFoundError), {"filename": "data/beside.csv"}
             )("t", "m")
 
-        beside = 'lies at ROOT/project/shop/data/beside.csv. For a file beside the module, write Path(__file__).parent / "data/beside.csv".'
+        beside = (
+            "is at ROOT/project/shop/data/beside.csv. For a file next to the module, use"
+            ' Path(__file__).parent / "data/beside.csv".'
+        )
         for fail, want in (
             (lambda: open("data/beside.csv"), beside),
             (lambda: open(os.path.abspath("data/beside.csv")), beside),
             (wrapped, beside),
             (only_message, beside),
-            (lambda: os.stat("above.csv"), 'write Path(__file__).parent.parent / "above.csv".'),
+            (lambda: os.stat("above.csv"), 'use Path(__file__).parent.parent / "above.csv".'),
             (
                 lambda: open("there.csv"),
-                'lies at ROOT/home/there.csv. Write "ROOT/home/there.csv".',
+                'is at ROOT/home/there.csv. Use "ROOT/home/there.csv".',
             ),
             (
                 lambda: open("nowhere.csv"),
-                'is empty at first. For a file beside the module, write Path(__file__).parent / "nowhere.csv".',
+                "which starts empty. For a file next to the module, use Path(__file__).parent /"
+                ' "nowhere.csv".',
             ),
-            (lambda: subprocess.run(["./tool.sh"]), 'write Path(__file__).parent / "./tool.sh".'),
-            (lambda: sqlite3.connect("data/jobs.db"), 'write Path(__file__).parent / "jobs.db".'),
+            (lambda: subprocess.run(["./tool.sh"]), 'use Path(__file__).parent / "./tool.sh".'),
+            (lambda: sqlite3.connect("data/jobs.db"), 'use Path(__file__).parent / "jobs.db".'),
             (lambda: subprocess.run(["no-such-program"]), ""),
             (
                 lambda: subprocess.run(
                     "ls data/*.csv", shell=True, check=True, stderr=subprocess.DEVNULL
                 ),
-                'write Path(__file__).parent / "data".',
+                'use Path(__file__).parent / "data".',
             ),
             (lambda: subprocess.run(["sh", "-c", "exit 3"], check=True), ""),
             (no_files, beside),
             (lambda: open("/nowhere/x.csv"), ""),
             (
                 lambda: open("/tmp/coflux-run-77/x18/tmp1.csv"),
-                "return coflux.asset(path) there, and call restore() on that here.",
+                "return coflux.asset(path) from one and call restore() on it in the other.",
             ),
             (
                 lambda: open("/srv/data/scratch/x18/out.csv"),
-                "return coflux.asset(path) there, and call restore() on that here.",
+                "return coflux.asset(path) from one and call restore() on it in the other.",
             ),
             (lambda: open("/srv/data/scratch/xl/out.csv"), ""),
             (
                 lambda: open("/tmp/no-such-directory/x.csv"),
-                "return coflux.asset(path) there, and call restore() on that here.",
+                "return coflux.asset(path) from one and call restore() on it in the other.",
             ),
             (lambda: open(b""), ""),
             (of_another_execution, ""),
@@ -99,7 +103,7 @@ class ErrorHintsTest(unittest.TestCase):
             (lambda: {}["DB_URL"], ""),
             (
                 lambda: os.environ["DB_URL"],
-                "DB_URL is not set in the environment. If it is a secret, name it in @task(secrets=('DB_URL',)).",
+                "DB_URL is not set in the environment. If it is a secret, list it in @task(secrets=('DB_URL',)).",
             ),
         ):
             with self.subTest(want):
@@ -115,8 +119,8 @@ class ErrorHintsTest(unittest.TestCase):
             self.assertEqual(self.hint(lambda: open("/nowhere/x.csv")), "")
             flows = os.path.join(self.root, "project/shop/flows.py")
             for missed, want in (
-                ({"absent": True}, "The deployment does not have absent."), ({"absent": False}, ""), ({".git": True}, ""),
-                ({os.path.join(self.root, "project/absent"): True}, "The deployment does not have absent."), ({"data": False}, "shop/data. For a folder"),
+                ({"absent": True}, "The deployment does not contain absent."), ({"absent": False}, ""), ({".git": True}, ""),
+                ({os.path.join(self.root, "project/absent"): True}, "The deployment does not contain absent."), ({"data": False}, "shop/data. For a folder"),
             ):  # fmt: skip
                 text = _error_hints.for_missing_paths(missed, flows, self.root)
                 self.assertTrue(want in text if want else not text, text)

@@ -1,6 +1,4 @@
-"""Exceptions that came out of a task are used like any others: kept, copied, passed on and compared
-by their class.
-"""
+"""Exceptions from tasks can be stored, copied, passed and matched by class like any others."""
 
 import copy
 import dataclasses
@@ -17,7 +15,7 @@ from coflux._serialization import _codec
 
 
 class StockError(Exception):
-    """pickle alone cannot make it again: its __init__ wants other arguments than Exception's."""
+    """Plain pickle cannot rebuild it: its __init__ takes different arguments than Exception's."""
 
     def __init__(self, sku, missing):
         super().__init__(f"{sku}: {missing} missing")
@@ -26,7 +24,7 @@ class StockError(Exception):
 
 
 class PoolError(Exception):
-    """Leaves out what pickle alone cannot write, as those of urllib3."""
+    """Omits unpicklable attributes in __reduce__, like the exceptions of urllib3."""
 
     def __init__(self, pool, message):
         super().__init__(f"{pool}: {message}")
@@ -37,13 +35,13 @@ class PoolError(Exception):
 
 
 class Typed(Exception):
-    """Has attributes of the names that ExecutionError uses."""
+    """Has attributes with the same names as those of ExecutionError."""
 
     def __init__(self, error_type):
         self.error_type, self.error_message = error_type, 5
 
 
-class Own(cf.ExecutionError):
+class CustomError(cf.ExecutionError):
     pass
 
 
@@ -58,31 +56,31 @@ class Report:
 
 
 def caught(exc):
-    """The exception as whoever waits for the task that raised it gets it."""
+    """Returns the exception as the caller of the failed task receives it."""
     error = json.loads(json.dumps(_traceback.describe(exc, None)))
     return _failures.rebuild(
         error["type"], error["message"], error["exact"], error["traceback"], "clean, step 2"
     )
 
 
-def passed(value):
+def round_trip(value):
     with tempfile.TemporaryDirectory() as directory:
         return _codec.deserialize(json.loads(json.dumps(_codec.serialize(value, directory))))
 
 
 class ErrorsAreValuesTest(unittest.TestCase):
-    def test_caught_ones_can_be_copied_pickled_and_passed_on(self):
-        for exc in (ValueError("A"), KeyError("k"), FileNotFoundError(2, "no", "f.csv"), StockError("A", 3), Typed("t"), Own("a", "b"),
+    def test_caught_exceptions_can_be_copied_pickled_and_passed(self):
+        for exc in (ValueError("A"), KeyError("k"), FileNotFoundError(2, "no", "f.csv"), StockError("A", 3), Typed("t"), CustomError("a", "b"),
                     Frozen(5), MemoryError(), cf.ExecutionTimeout("late"), cf.ExecutionCancelled()):  # fmt: skip
-            for again in (
+            for duplicate in (
                 copy.copy,
                 copy.deepcopy,
                 lambda e: pickle.loads(pickle.dumps(e)),
-                passed,
-                lambda e: passed(Report([e])).errors[0],
+                round_trip,
+                lambda e: round_trip(Report([e])).errors[0],
             ):
                 with self.subTest(type(exc).__name__):
-                    got = again(caught(exc))
+                    got = duplicate(caught(exc))
                     self.assertIs(type(got), type(exc))
                     self.assertEqual((str(got), got.args), (str(exc), exc.args))
                     self.assertEqual(
@@ -91,25 +89,25 @@ class ErrorsAreValuesTest(unittest.TestCase):
                     )
                     self.assertIn("in clean, step 2", str(got.__cause__))
 
-    def test_own_ones_are_passed_with_their_causes_and_friends(self):
+    def test_custom_exceptions_keep_their_causes_and_nested_exceptions(self):
         exc = StockError("A", 3)
         exc.pool = PoolError("host", "away")
         exc.__cause__, exc.parent = KeyError("A"), StockError("B", 1)
         exc.parent.parts = [exc]
-        for got in (passed([exc])[0], passed({"e": exc})["e"], caught(exc)):
+        for got in (round_trip([exc])[0], round_trip({"e": exc})["e"], caught(exc)):
             self.assertEqual((got.sku, got.missing, str(got)), ("A", 3, "A: 3 missing"))
             self.assertEqual((got.parent.parts[0].missing, str(got.pool)), (3, "host: away"))
-        got = passed(exc)
+        got = round_trip(exc)
         self.assertEqual(got.__cause__.args, ("A",))
         self.assertIs(got.parent.parts[0], got)
 
         class Local(Exception):
             pass
 
-        with self.assertRaisesRegex(TypeError, "a Local, which cannot leave its process"):
-            passed(Local("x"))
+        with self.assertRaisesRegex(TypeError, "a Local, which cannot be sent to another process"):
+            round_trip(Local("x"))
 
-    def test_their_class_stands_for_the_original(self):
+    def test_proxy_class_equals_the_original(self):
         for exc in (ValueError("A"), StockError("A", 3)):
             kind = type(caught(exc))
             self.assertEqual({type(exc): "handled"}.get(kind), "handled")
@@ -121,10 +119,10 @@ class ErrorsAreValuesTest(unittest.TestCase):
             )
         self.assertIs(type(type(caught(ValueError("A")))("row 3: A")), ValueError)
 
-    def test_they_match_their_class_and_ours(self):
+    def test_exceptions_match_their_class_and_execution_error(self):
         for exc, kinds in [
             (MemoryError(), (MemoryError, cf.ExecutionError)),
-            (Own("a", "b"), (Own,)),
+            (CustomError("a", "b"), (CustomError,)),
             (cf.ExecutionTimeout(), (TimeoutError, cf.ExecutionTerminated)),
         ]:
             for kind in kinds:
@@ -133,8 +131,8 @@ class ErrorsAreValuesTest(unittest.TestCase):
         exc = caught(Typed("t"))
         self.assertEqual((exc.error_type, exc.error_message, str(exc)), ("t", 5, "t"))
 
-    def test_models_that_do_not_fit(self):
-        """Only pydantic itself can make its ValidationError."""
+    def test_pydantic_validation_errors(self):
+        """Only pydantic itself can create its ValidationError."""
         try:
             import pydantic
         except ImportError:
@@ -151,7 +149,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
                 self.assertIs(type(exc), pydantic.ValidationError)
                 self.assertEqual((exc.error_count(), exc.errors()[0]["loc"]), (1, ("n",)))
                 raised.exception = exc
-            self.assertEqual(passed(exc).error_count(), 1)
+            self.assertEqual(round_trip(exc).error_count(), 1)
 
 
 if __name__ == "__main__":

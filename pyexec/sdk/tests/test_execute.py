@@ -1,4 +1,4 @@
-"""The adapter program as a process, spoken to on stdin and stdout as any engine does."""
+"""The adapter as a subprocess, driven over stdin and stdout as by any engine."""
 
 import json
 import os
@@ -150,17 +150,17 @@ class ExecuteTest(unittest.TestCase):
         self.send({"method": "execute", "params": params})
 
     def final(self):
-        """The final message; the process then ends by itself."""
+        """Returns the final message, and checks that the process then exits."""
         message = self.read()
         self.assertIsNone(self.read())
         self.assertEqual(self.process.wait(10), 0)
         return message["params"].get("error") or message["params"]["result"]
 
-    def test_a_target_is_found_by_its_name(self):
+    def test_target_is_found_by_its_name(self):
         self.execute("named", inline(7))
         self.assertEqual(self.final(), inline(7))
 
-    def test_a_module_that_cannot_be_imported(self):
+    def test_module_that_cannot_be_imported(self):
         self.execute("x", module="absent")
         error = self.final()
         self.assertEqual(
@@ -168,7 +168,7 @@ class ExecuteTest(unittest.TestCase):
             ("builtins.ModuleNotFoundError", "No module named 'absent'"),
         )
 
-    def test_the_end_of_stdin_before_any_work(self):
+    def test_eof_before_any_work(self):
         self.process.stdin.close()
         self.assertEqual(self.process.wait(10), 0)
 
@@ -181,7 +181,7 @@ class ExecuteTest(unittest.TestCase):
             ("select", 1000, True),
         )
         self.send({"id": request["id"], "result": None})
-        # An engine has killed it before.
+        # A real engine would have killed the process by now.
         self.assertEqual(self.final()["type"], "builtins.TimeoutError")
 
     def test_suspension(self):
@@ -211,7 +211,7 @@ class ExecuteTest(unittest.TestCase):
         )
         self.assertEqual(plain, want)
 
-    def test_secrets_are_there_after_the_import(self):
+    def test_secrets_are_set_after_the_import(self):
         self.execute("connects", secrets={"DB_URL": "postgres://db"})
         self.assertEqual(self.final()["value"], [None, "postgres://db"])
 
@@ -220,7 +220,7 @@ class ExecuteTest(unittest.TestCase):
         error = self.final()
         self.assertEqual((error["type"], error["retryable"]), ("builtins.ValueError", False))
 
-    def test_a_filter_that_raises_replaces_the_error(self):
+    def test_filter_that_raises_replaces_the_error(self):
         self.execute("confused")
         error = self.final()
         self.assertEqual(
@@ -228,14 +228,14 @@ class ExecuteTest(unittest.TestCase):
         )
         self.assertIn("ValueError: x", error["traceback"])
 
-    def test_a_file_that_lies_beside_the_module(self):
+    def test_hint_for_a_file_next_to_the_module(self):
         self.execute("opens")
         message = self.read()
         self.assertEqual((message["method"], message["params"]["level"]), ("log", 4))
-        self.assertIn('write Path(__file__).parent / "subject.py"', message["params"]["template"])
+        self.assertIn('use Path(__file__).parent / "subject.py"', message["params"]["template"])
         self.assertEqual(self.final()["type"], "builtins.FileNotFoundError")
 
-    def test_a_propagated_remote_error_keeps_its_type(self):
+    def test_propagated_remote_error_keeps_its_type(self):
         self.execute("reraises")
         request = self.read()
         failure = {"type": "subject.Model.Odd", "message": "m"}
@@ -245,20 +245,20 @@ class ExecuteTest(unittest.TestCase):
         error = self.final()
         self.assertEqual((error["type"], error["message"]), ("subject.Model.Odd", "m"))
 
-    def test_ends_by_sys_exit(self):
+    def test_sys_exit_zero_is_a_success(self):
         self.execute("exits", inline(0))
         self.assertEqual(self.final(), inline(None))
 
-    def test_other_ends_are_errors_like_others(self):
+    def test_sys_exit_with_a_message_is_an_error(self):
         self.execute("exits", inline("why"))
         error = self.final()
         self.assertEqual((error["type"], error["message"]), ("builtins.SystemExit", "why"))
 
-    def test_an_interrupt(self):
+    def test_interrupt(self):
         self.execute("interrupted")
         self.assertEqual(self.final()["type"], "builtins.KeyboardInterrupt")
 
-    def test_what_cannot_be_passed_on_fails(self):
+    def test_unserializable_result_fails(self):
         self.execute("nests")
         error = self.final()
         self.assertEqual(
@@ -267,7 +267,7 @@ class ExecuteTest(unittest.TestCase):
         )
         self.assertEqual(error["traceback"], "")
 
-    def test_a_generator_continues_after_its_result(self):
+    def test_generator_continues_after_its_result(self):
         self.execute("yields")
         request = self.read()
         self.assertEqual(
@@ -288,7 +288,7 @@ class ExecuteTest(unittest.TestCase):
         self.assertIsNone(self.read())
         self.assertEqual(self.process.wait(10), 0)
 
-    def test_a_process_that_has_left_many_temporary_files_gets_no_other_call(self):
+    def test_process_with_many_temporary_files_is_not_reused(self):
         temporary = os.path.join(self.work, "temporary")
         os.mkdir(temporary)
         for count, again in ((150, True), (100, None)):
@@ -297,7 +297,7 @@ class ExecuteTest(unittest.TestCase):
                 pass
             self.assertEqual(message["params"].get("again"), again)
 
-    def test_logging_from_info_on_unless_a_level_is_set(self):
+    def test_default_log_level_is_info(self):
         for level, want in (
             (None, ["as usual", "odd"]),
             ("DEBUG", ["a detail", "as usual", "odd"]),
@@ -318,7 +318,7 @@ class UsageTest(unittest.TestCase):
                 [sys.executable, "-m", "coflux", *args], capture_output=True, text=True
             )
             self.assertEqual(run.returncode, 2)
-            self.assertIn("The commands for people are", run.stderr)
+            self.assertIn("The command-line tools are", run.stderr)
             self.assertIn("usage: python -m coflux discover", run.stderr)
 
 

@@ -38,7 +38,7 @@ def report(
 ) -> None: ...
 
 
-class Files(unittest.TestCase):
+class FileTest(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
@@ -46,7 +46,7 @@ class Files(unittest.TestCase):
         self.path = Path(self.directory, "Umsätze 2026.CSV")
         self.path.write_bytes(CONTENT)
 
-    def passed(self, value, keyed=False):
+    def round_trip(self, value, keyed=False):
         return _codec.deserialize(_codec.serialize(value, self.directory, keyed=keyed))
 
     def check(self, file, content=CONTENT):
@@ -54,41 +54,41 @@ class Files(unittest.TestCase):
         self.assertNotEqual(file, self.path)
         self.assertEqual((file.name, file.read_bytes()), (self.path.name, content))
 
-    def test_it_arrives_with_its_name(self):
+    def test_file_keeps_its_name(self):
         for keyed in (False, True):
-            self.check(self.passed(File(self.path), keyed))
-            self.check(self.passed({"a": [File(self.path)]}, keyed)["a"][0])
-            self.check(self.passed(Box(File(self.path)), keyed).file)
+            self.check(self.round_trip(File(self.path), keyed))
+            self.check(self.round_trip({"a": [File(self.path)]}, keyed)["a"][0])
+            self.check(self.round_trip(Box(File(self.path)), keyed).file)
 
-    def test_a_change_is_passed_on(self):
-        file = self.passed(File(self.path))
+    def test_modified_content_is_transferred(self):
+        file = self.round_trip(File(self.path))
         file.write_bytes(CONTENT.upper())
-        self.check(self.passed(file), CONTENT.upper())
+        self.check(self.round_trip(file), CONTENT.upper())
 
-    def test_other_paths_and_pickles_take_nothing_along(self):
+    def test_derived_paths_and_plain_pickles_transfer_no_content(self):
         file = File(self.path)
         for other in (file.parent, file.with_suffix(".pdf"), file.parent / "x", file.parents[0]):
             self.assertIs(type(other), type(Path()))
         self.assertEqual(pickle.loads(pickle.dumps(file)), self.path)
 
-    def test_an_asset_becomes_one(self):
+    def test_asset_converts_to_file(self):
         one = asset(self.path)
         sales, more, old = _conversion.convert("report", report, [one, [one], one])
         for file in (sales, *more, old):
             self.check(file)
 
-    def test_what_is_refused(self):
-        for given, says in (
-            (str(self.path), "no file that was sent along"),
+    def test_invalid_files_are_rejected(self):
+        for given, pattern in (
+            (str(self.path), "not an uploaded file"),
             (asset({"a.txt": self.path}), "a.txt does not end with .csv"),
             (asset({"a.csv": self.path, "b.csv": self.path}), "has 2 files"),
         ):
-            with self.assertRaisesRegex(TypeError, says):
+            with self.assertRaisesRegex(TypeError, pattern):
                 _conversion.convert("report", report, [given])
         with self.assertRaisesRegex(FileNotFoundError, "is not a file"):
-            self.passed(File(self.directory))
+            self.round_trip(File(self.directory))
 
-    def test_notes_become_limits_and_help(self):
+    def test_annotations_become_limits_and_descriptions(self):
         def noted(
             copies: Annotated[int | None, range(1, 6), "how many"],
             file: Annotated[File, ".csv", "the export"],
@@ -110,7 +110,7 @@ class Files(unittest.TestCase):
         self.assertNotIn("free", schemas)
 
     @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
-    def test_a_decimal_has_limits(self):
+    def test_decimal_has_limits(self):
         from pydantic import Field
 
         def pay(
@@ -123,7 +123,7 @@ class Files(unittest.TestCase):
             limits, [{"exclusiveMinimum": 0, "maximum": 999.5, "numberInText": True}] * 2
         )
 
-    def test_endings_count_for_each_file(self):
+    def test_suffixes_apply_to_each_file(self):
         def noted(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...
 
         schemas, csv = _schemas.schemas(noted), asset(self.path)
@@ -148,7 +148,7 @@ class Files(unittest.TestCase):
             [{}, [1, text]],
             [{}, {"count": 1, "file": text}],
         ):
-            with self.assertRaisesRegex(TypeError, "no file that was sent along"):
+            with self.assertRaisesRegex(TypeError, "not an uploaded file"):
                 _conversion.convert("nested", nested, arguments)
         schemas = _schemas.schemas(nested)
         self.assertEqual(
@@ -165,7 +165,7 @@ class Files(unittest.TestCase):
             with self.assertRaisesRegex(raises, "share"):
                 workflow(share=wrong)
 
-    def test_a_client_takes_paths(self):
+    def test_client_accepts_paths(self):
         schemas = _schemas.schemas(report)
         self.assertEqual(schemas["sales"]["endings"], [".csv"])
         self.assertIsInstance(_values.with_files("a.csv", schemas["old"]), File)

@@ -3,7 +3,7 @@
 import datetime
 from unittest import mock
 
-from engine import EngineTest, outcome
+from fake_engine import EngineTest, outcome
 
 import coflux as cf
 from coflux._durable import _history
@@ -29,31 +29,31 @@ class HistoryTest(EngineTest):
 
     def test_plain_calls_record_nothing(self):
         self.begin()
-        self.answers["select"] = lambda params: outcome()
+        self.handlers["select"] = lambda params: outcome()
         self.call()
         self.call()
         self.assertEqual(self.sent("checkpoint_update"), [])
 
     def test_empty_polls_are_one_record_ahead_of_the_next_call(self):
         self.begin()
-        self.answers["select"] = lambda params: None
+        self.handlers["select"] = lambda params: None
         handle = cf.Execution("R:2:1", "m", "t")
         for _ in range(300):
             handle.poll(0.001)
         self.assertEqual(self.observed(), [])
         self.call.submit()
         self.assertEqual(self.observed(), [("empty", "R:2:1", 300)])
-        methods = [method for method, _ in self.said]
+        methods = [method for method, _ in self.received]
         self.assertLess(methods.index("checkpoint_update"), methods.index("submit_execution"))
 
-    def test_replay_asks_for_nothing_but_the_winner(self):
+    def test_replay_selects_only_the_winner(self):
         self.begin(
             {"id": 1, "kind": "empty", "key": "R:2:1", "value": 2},
             {"id": 2, "kind": "winner", "key": "R:3:1"},
             {"id": 3, "kind": "now", "value": 1_500_000},
             {"id": 4, "kind": "sleep", "key": "3600000", "value": 1_500_000},
         )
-        self.answers["select"] = lambda params: outcome(value=7)
+        self.handlers["select"] = lambda params: outcome(value=7)
         a, b = cf.Execution("R:2:1", "m", "t"), cf.Execution("R:3:1", "m", "t")
         self.assertEqual([a.poll(60), a.poll(60), cf.select([a, b])[0]], [None, None, b])
         self.assertEqual(
@@ -66,7 +66,7 @@ class HistoryTest(EngineTest):
         )
         self.assertEqual(a.poll(), 7)
 
-    def test_time_is_refused_where_it_cannot_be_recorded(self):
+    def test_now_and_sleep_raise_without_a_history(self):
         self.context.no_history = "n2 is too old"
         for use in (cf.now, lambda: cf.sleep(1)):
             with self.assertRaisesRegex(RuntimeError, "cannot be replayed: n2 is too old"):

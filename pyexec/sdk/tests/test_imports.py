@@ -35,7 +35,7 @@ GRAPH = {
 }
 
 
-class ImportRules(unittest.TestCase):
+class ImportRulesTest(unittest.TestCase):
     def test_there_are_no_cycles(self):
         try:
             graphlib.TopologicalSorter(GRAPH).prepare()

@@ -1,4 +1,4 @@
-"""What is said of packages that are missing."""
+"""Hints for missing packages."""
 
 import os
 import sys
@@ -9,14 +9,14 @@ from coflux._runtime import _install_hints
 
 
 class InstallHintsTest(unittest.TestCase):
-    def test_the_command_that_helps(self):
+    def test_install_command(self):
         for module, deployed, wanted in (
             (
                 "yaml",
                 "",
                 f"Tasks run with {sys.executable}, because it was asked for. If yaml is a package, .* install .*pyyaml$",
             ),
-            ("yaml", "/code", "name pyyaml in requirements.txt"),
+            ("yaml", "/code", "list pyyaml in requirements.txt"),
             ("os.nothing", "", "^$"),
         ):
             with unittest.mock.patch.dict(

@@ -3,7 +3,7 @@ import unittest
 from coflux import _limits, task
 
 
-class Limits(unittest.TestCase):
+class LimitsTest(unittest.TestCase):
     def test_values(self):
         self.assertEqual(_limits.parse(None), {})
         self.assertEqual(
@@ -13,20 +13,20 @@ class Limits(unittest.TestCase):
         self.assertEqual(_limits.parse({"memory": 1 << 30}), {"memory": 1 << 30})
         self.assertEqual(_limits.parse({"memory": "65536K"}), {"memory": 64 << 20})
 
-    def test_refusals(self):
-        for limits, said in (
-            ({"disk": 1}, "there is no limit 'disk'"),
+    def test_invalid_limits(self):
+        for limits, pattern in (
+            ({"disk": 1}, "unknown limit 'disk'"),
             ({"memory": "lots"}, "limits: 'memory' cannot be 'lots'"),
-            ({"memory": "1M"}, "at least"),
-            ({"memory": 1.5}, "whole number"),
-            ({"cpu": "60"}, "a time such as"),
-            ({"cpu": True}, "whole number"),
-            ({"cpu": 0}, "at least 1"),
-            ({"files": 3}, "at least 32"),
+            ({"memory": "1M"}, "The minimum is"),
+            ({"memory": 1.5}, "an integer"),
+            ({"cpu": "60"}, "a duration such as"),
+            ({"cpu": True}, "an integer"),
+            ({"cpu": 0}, "The minimum is 1"),
+            ({"files": 3}, "The minimum is 32"),
             ({"memory": "²G"}, "cannot be"),
         ):
             with self.subTest(limits):
-                with self.assertRaisesRegex(ValueError, said):
+                with self.assertRaisesRegex(ValueError, pattern):
                     _limits.parse(limits)
         with self.assertRaisesRegex(TypeError, "must be a dict"):
             _limits.parse("2G")
@@ -37,25 +37,25 @@ class Limits(unittest.TestCase):
             _limits.resources({"gpu": 2, "memory": "8G", "my-licence_1": 0.25}),
             {"gpu": 2, "memory": 8 << 30, "my-licence_1": 0.25},
         )
-        for needs, said in (
-            ({"gpu": 0}, "'gpu' cannot be 0. Give a number"),
-            ({"gpu": 1.5}, "Give a whole number, or a part of one GPU"),
+        for needs, pattern in (
+            ({"gpu": 0}, "'gpu' cannot be 0. Use a number"),
+            ({"gpu": 1.5}, "Use an integer, or a fraction of one GPU"),
             ({"gpu": True}, "cannot be True"),
             ({"gpu": "1"}, "cannot be '1'"),
             ({"gpu": float("nan")}, "cannot be nan"),
             (
                 {"memory": "200MB"},
-                "needs: 'memory' cannot be '200MB'. Give a whole number, or a size such as '200M'",
+                "needs: 'memory' cannot be '200MB'. Use an integer, or a size such as '200M'",
             ),
-            ({"a b": 1}, "'a b' cannot be a resource"),
-            ({"": 1}, "'' cannot be a resource"),
+            ({"a b": 1}, "'a b' is not a valid resource name"),
+            ({"": 1}, "'' is not a valid resource name"),
         ):
-            with self.subTest(needs), self.assertRaisesRegex(ValueError, said):
+            with self.subTest(needs), self.assertRaisesRegex(ValueError, pattern):
                 _limits.resources(needs)
         with self.assertRaisesRegex(TypeError, "needs must be a dict"):
             task(needs=["gpu"])(lambda: None)
 
-    def test_memory_that_is_needed_is_a_limit(self):
+    def test_needed_memory_is_also_a_limit(self):
         for limits, memory in ((None, 1 << 30), ({"memory": "2G"}, 2 << 30), ({"cpu": 5}, 1 << 30)):
             with self.subTest(limits):
                 target = task(needs={"memory": "1G"}, limits=limits)(lambda: None)
@@ -71,16 +71,16 @@ class Limits(unittest.TestCase):
         self.assertEqual(bounded.limits, {"cpu": 5})
         self.assertEqual(bounded(), 1)
 
-    def test_shared_limits_that_cannot_be(self):
-        for concurrency, said in (
-            ({"db": 0}, "cannot be limited to 0. Give a whole number from 1"),
+    def test_invalid_concurrency_limits(self):
+        for concurrency, pattern in (
+            ({"db": 0}, "cannot be limited to 0. Use a positive integer"),
             ({"db": True}, "cannot be limited to True"),
-            ({"": 1}, "'' cannot be a name"),
-            ({"a\nb": 1}, "cannot be a name"),
+            ({"": 1}, "'' is not a valid name"),
+            ({"a\nb": 1}, "is not a valid name"),
             ({"{customer}": 1}, r"has \{customer\}, but the parameters of load\(\) are: table"),
             ({"{table": 1}, "the braces of '{table' do not match"),
         ):
-            with self.subTest(concurrency), self.assertRaisesRegex(ValueError, said):
+            with self.subTest(concurrency), self.assertRaisesRegex(ValueError, pattern):
 
                 @task(concurrency=concurrency)
                 def load(table): ...

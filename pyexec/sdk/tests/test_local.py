@@ -1,4 +1,4 @@
-"""Outside of a run everything works in this process."""
+"""Outside of a run, everything executes in this process."""
 
 import asyncio
 import importlib.util
@@ -42,7 +42,7 @@ def flow(n):
 
 
 class Record(dict):
-    """Has every attribute, or raises what is no AttributeError."""
+    """Raises KeyError instead of AttributeError for missing attributes."""
 
     __getattr__ = dict.__getitem__
 
@@ -64,8 +64,8 @@ class LocalTest(unittest.TestCase):
             fails.submit().result()
         self.assertEqual(caught.exception.args, ("k",))
 
-    def test_maps_stay_in_the_thread_of_the_caller(self):
-        """As connections to databases do, and debuggers."""
+    def test_map_runs_in_the_calling_thread(self):
+        """Database connections and debuggers depend on this."""
         begun = []
 
         @cf.task()
@@ -77,11 +77,11 @@ class LocalTest(unittest.TestCase):
         self.assertEqual((next(results), begun), (threading.get_ident(), [0]))
         self.assertEqual((set(results), begun), ({threading.get_ident()}, [0, 1, 2]))
         self.assertEqual(later.map([1, 2]), [1, 2])
-        with self.assertRaisesRegex(ValueError, "chunksize is a number from 1"):
+        with self.assertRaisesRegex(ValueError, "chunksize must be a positive integer"):
             where.map([1], chunksize=0)
 
     def script(self, text, *other):
-        """Runs a script, and another one after it with its output."""
+        """Runs a script, and pipes its output into the next one."""
         output = None
         for source in (text, *other):
             with tempfile.NamedTemporaryFile("w", suffix=".py") as file:
@@ -101,26 +101,26 @@ class LocalTest(unittest.TestCase):
     @unittest.skipIf(
         importlib.util.find_spec("cloudpickle") is None, "cloudpickle is not installed"
     )
-    def test_tasks_of_a_script_reach_the_processes_of_joblib(self):
+    def test_script_tasks_work_with_cloudpickle(self):
         head = "import sys, pickle\nfrom coflux import task\n"
         sends = "import cloudpickle\n@task(retries=2)\ndef power(x, n=3): return x if n == 1 else x * power(x, n - 1)\n"
-        said = self.script(
+        output = self.script(
             head + sends + "sys.stdout.buffer.write(cloudpickle.dumps(power))",
             head + "print(pickle.loads(sys.stdin.buffer.read())(2))",
         )
-        self.assertEqual(said, ("8\n", ""))
+        self.assertEqual(output, ("8\n", ""))
 
     @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
-    def test_a_script_says_that_it_tries_nothing_again(self):
+    def test_script_error_notes_that_retries_do_not_apply(self):
         text = "from coflux import task\n@task(retries={})\ndef fails(): return 1 / 0\nfails()"
         self.assertIn(
-            "fails has retries, but not under plain Python: 'coflux run ",
+            "fails has retries, but they do not apply under plain Python: use 'coflux run ",
             self.script(text.format(2))[1],
         )
         self.assertNotIn("plain Python", self.script(text.format(0))[1])
 
     @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
-    def test_a_script_says_where_secrets_come_from(self):
+    def test_script_error_explains_how_to_set_a_secret(self):
         text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef reads(): return os.environ[{!r}]\nreads()"
         self.assertIn(
             "set it there, for example with 'export NO_SUCH_SECRET=...'",
@@ -135,10 +135,10 @@ class LocalTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "takes 0 arguments but 1 was given"):
             fails.parameters.pack("fails", (1,), {})
 
-    def test_values_are_not_asked_for_attributes(self):
+    def test_values_are_not_probed_for_attributes(self):
         self.assertEqual(record().a, 1)
 
-    def test_many_may_wait_for_others(self):
+    def test_nested_waits_do_not_deadlock(self):
         self.assertEqual(depth.submit(100).result(), 100)
 
         @cf.task()
@@ -157,10 +157,8 @@ class LocalTest(unittest.TestCase):
 
         self.assertEqual(asyncio.run(main()), [1, 2, 6, 4])
 
-    def test_coroutines_where_python_wants_them(self):
-        """The same call gives a value to synchronous code, and a coroutine to asyncio and to those
-        who await it.
-        """
+    def test_async_call_returns_a_coroutine_only_where_expected(self):
+        """The same call returns a value to synchronous code, and a coroutine to asyncio or await."""
         run, loop = asyncio.run, asyncio.new_event_loop()
         self.assertEqual(
             [
@@ -179,7 +177,7 @@ class LocalTest(unittest.TestCase):
         loop.close()
 
     def test_synchronous_workflows_in_an_event_loop(self):
-        """As in a notebook, where a loop runs all the time."""
+        """As in a notebook, where a loop is always running."""
 
         @cf.workflow()
         def doubled(x):
@@ -233,7 +231,7 @@ class LocalTest(unittest.TestCase):
                 self.assertEqual(cf.Prompt("Publish {what}?", model)(what="it"), want)
             asked.assert_called_once_with("Publish it?\n> ")
 
-    def test_answers_have_to_fit(self):
+    def test_invalid_answers_are_asked_again(self):
         for model, typed, want in [
             (bool, ["maybe", "no"], False),
             (bool, ["False"], False),
@@ -265,7 +263,7 @@ class LocalTest(unittest.TestCase):
 
         self.assertEqual(twice(), 2)
 
-    def test_handles_of_runs_are_refused(self):
+    def test_handles_from_runs_are_rejected(self):
         with self.assertRaisesRegex(
             RuntimeError, "^R:2:1 belongs to a run, and this process is not part of one$"
         ):

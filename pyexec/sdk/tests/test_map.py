@@ -11,7 +11,7 @@ import threading
 import time
 import unittest
 
-from engine import EngineTest, Refusal, outcome
+from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
 from coflux._parallel import _batch_sizes, _failed_items, _map
@@ -77,7 +77,7 @@ class Settings:
 
 @cf.task
 def shares(settings):
-    """What another call has left in the arguments, in the context and in the results."""
+    """Returns any state that earlier calls left in the arguments, the context or the results."""
     found = settings.uses, _number.get()
     settings.uses += 1
     _number.set(1)
@@ -99,24 +99,24 @@ def maps(n):
 
 
 class MapTest(EngineTest):
-    """The fake engine makes the calls as soon as they are waited for."""
+    """The fake engine runs each call when its result is awaited."""
 
     def setUp(self):
         super().setUp()
         self.calls = {}  # params of submissions, by id
-        self.results = {}  # by id: what select answers instead
+        self.results = {}  # by id: overrides the reply to select
         self.reported = []  # params of the submissions of failed items
-        self.item_answer = None  # answers those, in place of running the item again
-        self.pace = 0.001  # seconds that each item is said to take
-        self.answers.update(
+        self.item_handler = None  # replies to those instead of rerunning the item
+        self.item_seconds = 0.001  # the reported duration of each item, in seconds
+        self.handlers.update(
             submit_execution=self.submit, select=self.select, flush=lambda params: None
         )
 
     def submit(self, params):
         if params["type"] == "item":
             self.reported.append(params)
-            if self.item_answer:
-                return self.item_answer(params)
+            if self.item_handler:
+                return self.item_handler(params)
         reply = self.submitted(params)
         self.calls[reply["execution_id"]] = params
         return reply
@@ -139,7 +139,7 @@ class MapTest(EngineTest):
                 }
         items, settings = given
         results, failures = [], {}
-        for item in items[: max(1, int(1 / self.pace))]:
+        for item in items[: max(1, int(1 / self.item_seconds))]:
             try:
                 results.append(target.fn(item))
             except ValueError as exc:
@@ -152,29 +152,33 @@ class MapTest(EngineTest):
                     },
                 }
                 results.append(None)
-        found = {"results": results, "failures": failures, "seconds": self.pace * len(results)}
+        found = {
+            "results": results,
+            "failures": failures,
+            "seconds": self.item_seconds * len(results),
+        }
         return {"winner": 0, "status": "ok", "value": _codec.serialize(found, self.directory.name)}
 
     def batches(self):
         return [call for call in self.calls.values() if "items" in call]
 
-    def test_few_items_are_steps_of_their_own(self):
+    def test_few_items_get_individual_steps(self):
         self.assertEqual(double.map(range(50)), [2 * n for n in range(50)])
         self.assertEqual((len(self.calls), self.batches()), (50, []))
 
     def test_many_quick_items_take_few_steps(self):
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertLess(len(self.calls), 2000)
-        self.assertEqual(self.context._outcomes, {})  # of which a million would fill the memory
+        self.assertEqual(self.context._outcomes, {})  # a million of them would exhaust memory
 
-    def test_quick_items_are_recognised_on_a_busy_mesh(self):
+    def test_quick_items_are_recognized_on_a_busy_mesh(self):
         self.addCleanup(setattr, _map, "QUICK_CALL", _map.QUICK_CALL)
         _map.QUICK_CALL = 0  # as if each result had come late
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertEqual(self.batches()[0]["items"], 2)
         self.assertLess(len(self.calls), 2000)
 
-    def test_a_task_whose_calls_count_one_by_one_has_no_batches(self):
+    def test_cached_and_memoized_tasks_are_not_batched(self):
         self.assertEqual(len(cached.map(range(300))), 300)
         self.assertEqual((len(self.calls), self.batches()), (300, []))
         with self.assertRaisesRegex(
@@ -182,16 +186,16 @@ class MapTest(EngineTest):
         ):
             cached.map(range(3), chunksize=2)
         self.context.memo = True  # of the run
-        with self.assertRaisesRegex(ValueError, "because it has a memo"):
+        with self.assertRaisesRegex(ValueError, "because it is memoized"):
             double.map(range(3), chunksize=2)
         self.assertEqual(double.with_memo(False).map(range(3), chunksize=2), [0, 2, 4])
 
-    def test_what_a_batch_has_no_time_for_is_taken_up_by_others(self):
-        self.pace = 0.2
+    def test_unfinished_items_of_a_batch_are_resubmitted(self):
+        self.item_seconds = 0.2
         self.assertEqual(double.map(range(500)), [2 * n for n in range(500)])
         self.assertIn(5, {call["items"] for call in self.batches()})
 
-    def test_the_sizes_of_batches_are_the_same_for_a_caller_that_is_called_again(self):
+    def test_batch_sizes_are_stable_across_attempts(self):
         double.map(range(5000))
         first = sorted(str(call["arguments"]) for call in self.calls.values())
         found = {
@@ -200,12 +204,12 @@ class MapTest(EngineTest):
             for name, value in params["set"].items()
         }
         self.calls.clear()
-        self.pace = 0.0005
+        self.item_seconds = 0.0005
         self.context.checkpoints, self.context.maps = found, 0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
 
-    def test_steps_whose_processes_import_the_module_are_batches(self):
+    def test_slow_imports_make_steps_batches(self):
         self.addCleanup(setattr, _loader, "_seconds", 0.0)
         _loader._seconds = 5.0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
@@ -225,12 +229,12 @@ class MapTest(EngineTest):
         self.context.maps = 0
         double.map(range(5000))
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
-        _loader._seconds, self.pace = 5.0, 10
+        _loader._seconds, self.item_seconds = 5.0, 10
         self.calls.clear()
         double.map(range(300))
         self.assertEqual(len(self.calls), 300)
         self.assertLess(len(self.batches()), 100)
-        self.pace = 0.001
+        self.item_seconds = 0.001
         self.calls.clear()
         with self.assertRaisesRegex(ValueError, "no"):
             picky.map(range(200))
@@ -258,16 +262,16 @@ class MapTest(EngineTest):
         self.calls.clear()
         self.assertEqual((len(double.map(range(300))), self.batches()), (300, []))
 
-    def test_sizes_that_cannot_be_kept(self):
+    def test_failure_to_store_batch_sizes(self):
         def refuse(params):
             raise Refusal("flush_error", "no room")
 
-        self.answers["flush"] = refuse
+        self.handlers["flush"] = refuse
         for items in (range(100), iter(range(100))):
             with self.assertRaisesRegex(RuntimeError, "no room"):
                 list(double.imap(items))
 
-    def test_batches_have_time_for_all_that_they_begin(self):
+    def test_batch_timeout_covers_every_started_call(self):
         self.addCleanup(setattr, _map, "GROW_AFTER_STEPS", _map.GROW_AFTER_STEPS)
         _map.GROW_AFTER_STEPS = 5  # as if there had been many steps
         double.with_timeout(2).map(range(20_000))
@@ -277,7 +281,7 @@ class MapTest(EngineTest):
             self.assertAlmostEqual(call["timeout"] / 1000, settings["seconds"] + 12, 2)
         self.assertGreater(settings["seconds"], 30)
 
-    def test_an_item_that_raises_in_a_batch_is_tried_again_alone(self):
+    def test_item_that_raises_in_a_batch_is_retried_individually(self):
         with self.assertRaisesRegex(ValueError, "no"):
             picky.map(range(200), chunksize=50)
         again = [call for call in self.calls.values() if "items" not in call]
@@ -289,11 +293,11 @@ class MapTest(EngineTest):
             [(100, 1, 1000)],
         )
 
-    def failure_stands(self, params):
+    def keep_failure(self, params):
         return {**self.submitted(params), "execution_id": params["item"]["batch"]}
 
     def again(self):
-        """Begins another attempt, and returns the arguments of the calls of the previous one."""
+        """Starts another attempt, and returns the arguments of the calls of the previous one."""
         made = sorted(str(call["arguments"]) for call in self.calls.values())
         self.calls.clear()
         self.context.checkpoints = {
@@ -304,8 +308,8 @@ class MapTest(EngineTest):
         self.context.maps = 0
         return made
 
-    def test_a_map_that_raises_reports_the_failed_items_of_all_batches(self):
-        self.item_answer = self.failure_stands
+    def test_map_that_raises_reports_the_failed_items_of_all_batches(self):
+        self.item_handler = self.keep_failure
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([0, 1, 2, 2, 3, 3], chunksize=2)
         self.assertEqual(
@@ -313,15 +317,15 @@ class MapTest(EngineTest):
             [(1, 1), (4, 3), (5, 3)],
         )
 
-    def test_an_item_gives_the_result_of_its_step(self):
+    def test_failed_item_takes_the_result_of_its_step(self):
         self.results["R:3:1"] = outcome(value="repaired")
         self.assertEqual(even.map([0, 1], chunksize=2), [0, "repaired"])
 
-    def test_an_older_leader_refuses_failed_items(self):
+    def test_older_leader_rejects_failed_items(self):
         def refuse(params):
             raise Refusal("submit_error", 'target type "item" is neither task nor workflow')
 
-        self.item_answer = refuse
+        self.item_handler = refuse
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([1, 3], chunksize=2)
         self.context.settle()
@@ -329,7 +333,7 @@ class MapTest(EngineTest):
         self.assertEqual(["before 0.2.0" in line["template"] for line in self.sent("log")], [True])
 
     def test_only_some_of_many_failures_get_a_step(self):
-        self.item_answer = self.failure_stands
+        self.item_handler = self.keep_failure
         self.addCleanup(
             setattr, _failed_items, "_is_first_attempt", _failed_items._is_first_attempt
         )
@@ -345,13 +349,13 @@ class MapTest(EngineTest):
             _failed_items._is_first_attempt = lambda: False
 
     def test_maps_keep_their_batches_in_another_order(self):
-        self.pace = 0.01
+        self.item_seconds = 0.01
         double.map(range(400))
-        self.pace = 0.004
+        self.item_seconds = 0.004
         double.map(range(1000, 1600))
         first = self.again()
         double.map(range(1000, 1600))
-        self.pace = 0.01
+        self.item_seconds = 0.01
         double.map(range(400))
         self.assertEqual(self.again(), first)
 
@@ -362,7 +366,7 @@ class MapTest(EngineTest):
         double.map(range(64 + 34))
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
 
-    def test_a_generator_that_is_slower_the_second_time_makes_the_same_batches(self):
+    def test_generator_that_is_slower_the_second_time_makes_the_same_batches(self):
         cuts, cut = threading.Semaphore(0), _map.ParallelMap._flush_partial
 
         def items():
@@ -395,9 +399,9 @@ class MapTest(EngineTest):
             double.map([1, 2, 3])
         found = double.map([1, 2, 3, 4], chunksize=2, return_exceptions=True)
         self.assertEqual([type(each).__name__ for each in found], ["ExecutionError"] * 4)
-        self.assertIn("while it worked on the items 2 to 3", str(found[3]))
+        self.assertIn("while processing items 2 to 3", str(found[3]))
 
-    def test_items_of_a_generator_are_taken_bit_by_bit(self):
+    def test_generator_is_consumed_lazily(self):
         taken, threads = itertools.count(), _thread._count()
         results = double.imap(iter(lambda: next(taken), None))
         self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
@@ -420,7 +424,7 @@ class MapTest(EngineTest):
         gate.set()
         self.assertEqual(list(results), [4])
 
-    def test_a_caller_that_is_suspended_gets_all_items_of_a_stream_again(self):
+    def test_caller_that_is_suspended_gets_all_items_of_a_stream_again(self):
         def items(stream):
             yield from stream
 
@@ -439,7 +443,7 @@ class MapTest(EngineTest):
                 self.assertEqual(list(results), [0, 2, 4, 6, 8])
         self.assertEqual(self.sent("checkpoint_update"), [])
 
-    def test_an_iterable_that_fails(self):
+    def test_iterable_that_fails(self):
         def items():
             yield 1
             raise OSError("gone")
@@ -449,7 +453,7 @@ class MapTest(EngineTest):
         with self.assertRaisesRegex(OSError, "gone"):
             next(results)
 
-    def test_an_iterable_that_fails_while_a_batch_is_made(self):
+    def test_iterable_that_fails_while_a_batch_is_filled(self):
         def items():
             yield from range(3000)
             raise OSError("gone")
@@ -459,7 +463,7 @@ class MapTest(EngineTest):
         with self.assertRaisesRegex(OSError, "gone"):
             next(results)
 
-    def test_a_batch_does_not_wait_for_items_that_come_later(self):
+    def test_batch_does_not_wait_for_items_that_come_later(self):
         gates = [threading.Event(), threading.Event()]
 
         def items():
@@ -506,15 +510,15 @@ class BatchTest(EngineTest):
         found = self.run_batch([Settings()] * 3, shares)
         self.assertEqual(found["results"], [((0, None), [n]) for n in (1, 2, 3)])
 
-    def test_what_a_failed_call_has_submitted_is_not_held_against_the_next_one(self):
+    def test_submissions_of_a_failed_call_do_not_affect_the_next(self):
         def refuse(params):
             raise Refusal("bad_request", "no")
 
-        self.answers["submit_execution"] = refuse
+        self.handlers["submit_execution"] = refuse
         found = self.run_batch(["fails", "", ""], submits)
         self.assertEqual((found["results"], list(found["failures"])), ([None, "", ""], [0]))
 
-    def test_each_call_is_as_if_it_were_alone(self):
+    def test_calls_are_isolated(self):
         found = self.run_batch(
             ["file", "", "raises", "exits", "lock", "suspends", "checkpoint", ""]
         )
@@ -524,30 +528,30 @@ class BatchTest(EngineTest):
             {2: "error", 4: "error", 5: "alone", 6: "alone"},
         )
         self.assertEqual(found["failures"][2]["error"]["where"], 'odd("raises"), item 102')
-        self.assertIn("cannot leave its process", found["failures"][4]["error"]["message"])
+        self.assertIn("cannot be sent to another process", found["failures"][4]["error"]["message"])
 
-    def test_a_call_that_maps_many_items_has_a_step_of_its_own(self):
+    def test_call_with_a_large_map_needs_its_own_step(self):
         self.assertEqual(self.run_batch([100], maps)["failures"], {0: {"status": "alone"}})
         self.assertEqual(self.sent("submit_execution"), [])
 
-    def test_a_repaired_item_is_not_called(self):
+    def test_repaired_item_is_not_called(self):
         self.assertEqual(
             self.run_batch(["", "raises"], alone=[1])["failures"], {1: {"status": "alone"}}
         )
 
-    def test_no_call_begins_after_its_time(self):
+    def test_no_call_starts_after_the_deadline(self):
         self.assertEqual(len(self.run_batch([""] * 5, seconds=0)["results"]), 1)
 
-    def test_a_timeout_ends_the_process_and_keeps_the_results(self):
-        said, exited = {}, threading.Event()
-        self.context.end = lambda method, params, linger: said.update(params)
+    def test_timeout_ends_the_process_and_keeps_the_results(self):
+        received, exited = {}, threading.Event()
+        self.context.end = lambda method, params, linger: received.update(params)
         real, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
         self.addCleanup(setattr, os, "_exit", real)
         threading.Thread(
             target=lambda: self.run_batch(["", "asleep", ""], timeout=1), daemon=True
         ).start()
         self.assertTrue(exited.wait(10))
-        found = _codec.deserialize(said["result"])
+        found = _codec.deserialize(received["result"])
         self.assertEqual(
             (found["results"], found["failures"]),
             (
@@ -561,7 +565,7 @@ class BatchTest(EngineTest):
             ),
         )
 
-    def test_a_module_that_seeds_the_generator_has_the_same_numbers_in_each_call(self):
+    def test_import_time_seed_applies_to_each_call(self):
         from coflux._runtime import _fork_safety
 
         random.seed(7)
@@ -575,7 +579,7 @@ class BatchTest(EngineTest):
         self.assertEqual(draws[0], draws[1])
 
 
-class UnequalLengths(unittest.TestCase):
+class UnequalLengthsTest(unittest.TestCase):
     def test_ignored_items_cause_a_warning(self):
         @cf.task
         def tag(number, region):
@@ -585,9 +589,9 @@ class UnequalLengths(unittest.TestCase):
             ("eu", ["1:e", "2:u"], True),
             (itertools.repeat("eu"), ["1:eu", "2:eu", "3:eu"], False),
         ):
-            with contextlib.redirect_stderr(io.StringIO()) as said:
+            with contextlib.redirect_stderr(io.StringIO()) as received:
                 self.assertEqual(tag.map([1, 2, 3], regions), results)
-            self.assertEqual("was given 3 and 2 items" in said.getvalue(), warned)
+            self.assertEqual("was given 3 and 2 items" in received.getvalue(), warned)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Python's functions for files, while they note what is not found."""
+"""The wrappers of Python's file functions that record missing paths."""
 
 import builtins
 import glob
@@ -28,7 +28,7 @@ class MissingPathsTest(unittest.TestCase):
         _missing_paths.begin()
         self.addCleanup(_missing_paths.end)
 
-    def test_notes_what_is_not_there_in_the_end(self):
+    def test_reports_paths_that_are_still_missing(self):
         os.path.exists("data/a.csv")
         os.path.exists(os.path.abspath("b.csv"))
         os.path.exists("made")
@@ -50,8 +50,8 @@ class MissingPathsTest(unittest.TestCase):
             os.path.exists("/tmp/coflux-run-77/x19/own")
         self.assertEqual(_missing_paths.end(), {"/tmp/coflux-run-77/x18/tmp1.csv": False})
 
-    def test_wanted_files(self):
-        """A folder that a deployment lacks is told from a file that need not be there."""
+    def test_listings_are_distinguished_from_existence_checks(self):
+        """A directory that is missing from a deployment differs from an optional file."""
         with mock.patch.dict(os.environ, COFLUX_DEPLOYED="/srv/code"):
             for path in ("data", "/srv/code/data"):
                 for ask in (
@@ -65,7 +65,7 @@ class MissingPathsTest(unittest.TestCase):
                 os.path.exists(path)
                 self.assertEqual(_missing_paths.end(), {path: False} if path == "data" else {})
 
-    def test_an_empty_working_directory(self):
+    def test_empty_working_directory(self):
         for ask in (
             os.listdir,
             lambda: os.scandir().close(),
@@ -80,7 +80,7 @@ class MissingPathsTest(unittest.TestCase):
         os.listdir()
         self.assertEqual(_missing_paths.end(), {})
 
-    def test_the_functions_are_as_before(self):
+    def test_wrapped_functions_behave_like_the_originals(self):
         class Files:
             stat = os.stat
             open = open

@@ -1,6 +1,4 @@
-"""Targets in several modules: which of them a module serves, under which names, and which calls are
-refused.
-"""
+"""Discovery: which targets a module serves, under which names, and which calls are rejected."""
 
 import json
 import os
@@ -10,7 +8,7 @@ import sys
 import tempfile
 import unittest
 
-from engine import EngineTest
+from fake_engine import EngineTest
 
 import coflux
 import coflux as cf
@@ -18,8 +16,8 @@ import coflux as cf
 HEAD = "from coflux import task, workflow\n"
 
 
-class Folder:
-    """Modules in a directory of their own."""
+class Project:
+    """A temporary directory of modules."""
 
     def __init__(self, test, **files):
         directory = tempfile.TemporaryDirectory()
@@ -57,22 +55,22 @@ STEPS = "@task()\ndef clean(x): return x + 1\n"
 
 
 class DiscoverTest(unittest.TestCase):
-    def test_a_module_serves_what_it_imports(self):
-        for way in (
+    def test_module_serves_what_it_imports(self):
+        for statement in (
             "from steps import clean",
             "import steps",
             "from steps import clean as other",
             "import between",
         ):
-            folder = Folder(
+            project = Project(
                 self,
                 steps=STEPS,
                 between="import steps\n",
-                flows=f"{way}\n@workflow()\ndef main(): ...\n",
+                flows=f"{statement}\n@workflow()\ndef main(): ...\n",
             )
-            self.assertEqual(folder.served("flows"), ["flows/main", "steps/clean"], way)
+            self.assertEqual(project.served("flows"), ["flows/main", "steps/clean"], statement)
 
-    def test_a_package_serves_all_its_modules_whatever_the_order(self):
+    def test_package_serves_all_its_modules_whatever_the_order(self):
         flow = "from {} import clean\n@workflow()\ndef main(): ...\n"
         for name in ("steps", "a_steps", "_steps"):
             files = {
@@ -81,18 +79,18 @@ class DiscoverTest(unittest.TestCase):
                 "shop__in__flows": flow.format("." + name),
             }
             self.assertEqual(
-                Folder(self, **files).served("shop"),
+                Project(self, **files).served("shop"),
                 sorted(["shop.flows/main", f"shop.{name}/clean"]),
             )
 
-    def test_a_package_without_init_files(self):
-        folder = Folder(
+    def test_package_without_init_files(self):
+        project = Project(
             self, shop__in__flows="@workflow()\ndef main(): ...\n", shop__in__deep__in__steps=STEPS
         )
-        self.assertEqual(folder.served("shop"), ["shop.deep.steps/clean", "shop.flows/main"])
+        self.assertEqual(project.served("shop"), ["shop.deep.steps/clean", "shop.flows/main"])
 
     def test_targets_under_other_names_and_decorators(self):
-        folder = Folder(
+        project = Project(
             self,
             flows="""
 import functools
@@ -124,13 +122,13 @@ ALL = [make("four"), make("five")]
 """,
         )
         self.assertEqual(
-            folder.served("flows"),
+            project.served("flows"),
             [f"flows/{name}" for name in ("five", "four", "one", "three", "two")],
         )
 
     def test_functions_of_other_modules(self):
-        """The target belongs to the module whose import makes it."""
-        folder = Folder(
+        """The target belongs to the module whose import creates it."""
+        project = Project(
             self,
             plain="def clean(x): ...\n",
             flows="import plain\nclean = task()(plain.clean)\n",
@@ -138,11 +136,11 @@ ALL = [make("four"), make("five")]
             uses="import own\n@own.mytask\ndef main(): ...\n",
         )
         self.assertEqual(
-            (folder.served("flows"), folder.served("uses")), (["flows/clean"], ["uses/main"])
+            (project.served("flows"), project.served("uses")), (["flows/clean"], ["uses/main"])
         )
 
     def test_concurrency(self):
-        folder = Folder(
+        project = Project(
             self,
             flows='@task(concurrency={"db": 3, "{b}:{a}": 1})\ndef a(a, b="x"): ...\n@workflow(concurrency={"db": 2})\ndef b(): ...\n@task()\ndef c(): ...',
         )
@@ -152,7 +150,7 @@ ALL = [make("four"), make("five")]
             "params": [{"index": 1, "default": '"x"'}, {"index": 0, "default": ""}],
         }
         self.assertEqual(
-            [target.get("concurrency") for target in folder.discover("flows")["targets"]],
+            [target.get("concurrency") for target in project.discover("flows")["targets"]],
             [
                 [{"name": "db", "limit": 3, "params": []}, each],
                 [{"name": "db", "limit": 2, "params": []}],
@@ -161,42 +159,42 @@ ALL = [make("four"), make("five")]
         )
 
     def test_needs(self):
-        folder = Folder(
+        project = Project(
             self,
             flows='@task(needs={"gpu": 0.5, "memory": "1G"})\ndef a(): ...\n@workflow()\ndef b(): ...',
         )
         self.assertEqual(
-            [target.get("needs") for target in folder.discover("flows")["targets"]],
+            [target.get("needs") for target in project.discover("flows")["targets"]],
             [{"gpu": 0.5, "memory": 1 << 30}, None],
         )
 
     def test_secrets(self):
-        folder = Folder(
+        project = Project(
             self,
             flows='@task(secrets=("DB_URL", "API_KEY"))\ndef a(): ...\n@workflow(secrets="DB_URL")\ndef b(): ...\n@task()\ndef c(): ...',
             early='import os\nos.environ["DB_URL"]',
             other='{}["DB_URL"]',
         )
-        manifest = folder.discover("flows", "early", "other")
+        manifest = project.discover("flows", "early", "other")
         self.assertEqual(
             [target.get("secrets") for target in manifest["targets"]],
             [["DB_URL", "API_KEY"], ["DB_URL"], None],
         )
         early, other = [error["message"] for error in manifest["errors"]]
         self.assertIn(
-            "name it in @task(secrets=('DB_URL',)) and read it inside of the function", early
+            "list it in @task(secrets=('DB_URL',)) and read it inside the function", early
         )
         self.assertEqual(other, "'DB_URL'")
         for name in ("a b", "1A", "COFLUX_TOKEN", "DB-URL"):
-            with self.assertRaisesRegex(ValueError, "cannot be the name of a secret"):
+            with self.assertRaisesRegex(ValueError, "is not a valid secret name"):
                 cf.task(secrets=(name,))
 
     def test_without_parentheses(self):
-        folder = Folder(self, flows="@task\ndef one(): ...\n@workflow\nasync def two(): ...\n")
-        self.assertEqual(folder.served("flows"), ["flows/one", "flows/two"])
+        project = Project(self, flows="@task\ndef one(): ...\n@workflow\nasync def two(): ...\n")
+        self.assertEqual(project.served("flows"), ["flows/one", "flows/two"])
 
-    def test_what_is_refused_takes_nothing_else_down(self):
-        folder = Folder(
+    def test_unsupported_targets_do_not_affect_the_others(self):
+        project = Project(
             self,
             flows="""
 import functools
@@ -224,7 +222,7 @@ partial = task(functools.partial(good.fn, 1))
 named = task(name="named")(functools.partial(good.fn, 1))
 """,
         )
-        manifest = folder.discover("flows")
+        manifest = project.discover("flows")
         self.assertEqual([target["name"] for target in manifest["targets"]], ["good", "named"])
         self.assertEqual(
             [tuple(parameter.values())[:3] for parameter in manifest["targets"][0]["parameters"]],
@@ -247,7 +245,7 @@ named = task(name="named")(functools.partial(good.fn, 1))
                 "<lambda>": "it has no name",
                 "partial": "it has no name",
                 "Made": "it is a class",
-                "both": "it is a task already",
+                "both": "it is already a task",
                 "fit": "it is a method",
                 "load": "it is a class method",
             },
@@ -258,35 +256,35 @@ named = task(name="named")(functools.partial(good.fn, 1))
         )
 
     def test_functions_without_a_decorator(self):
-        folder = Folder(
+        project = Project(
             self,
             jobs__in__deco="import os\ndef main(): ...\ndef _own(): ...\n@task\ndef clean(): ...\n",
         )
-        self.assertEqual(folder.discover("jobs")["plain"], ["jobs.deco/main"])
+        self.assertEqual(project.discover("jobs")["plain"], ["jobs.deco/main"])
 
-    def test_the_name_of_a_file(self):
-        folder = Folder(self, flows="")
+    def test_hint_for_a_file_name_given_as_a_module(self):
+        project = Project(self, flows="")
         self.assertTrue(
-            folder.discover("flows.py")["errors"][0]["message"].endswith(
-                ": leave out .py, as in an import statement: flows"
+            project.discover("flows.py")["errors"][0]["message"].endswith(
+                ": omit .py, as in an import statement: flows"
             )
         )
 
-    def test_annotations_as_people_write_them(self):
-        folder = Folder(
+    def test_annotations_have_no_module_prefixes(self):
+        project = Project(
             self,
             flows="import pathlib, typing\n@task\ndef a(x: pathlib.Path, y: list[pathlib.Path], z: typing.Literal['a.b']): ...\n",
         )
-        parameters = folder.discover("flows")["targets"][0]["parameters"]
+        parameters = project.discover("flows")["targets"][0]["parameters"]
         plain = [
             parameter["annotation"].removeprefix("typing.").replace("pathlib.", "")
             for parameter in parameters
         ]
         self.assertEqual(plain, ["Path", "list[Path]", "Literal['a.b']"])
 
-    def test_a_module_that_fails_serves_nothing(self):
-        folder = Folder(self, steps=STEPS, flows="import steps\n1/0\n")
-        self.assertEqual(folder.discover("flows")["targets"], [])
+    def test_module_that_fails_serves_nothing(self):
+        project = Project(self, steps=STEPS, flows="import steps\n1/0\n")
+        self.assertEqual(project.discover("flows")["targets"], [])
 
 
 @cf.task()
@@ -340,7 +338,7 @@ class OutsideTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "another task has taken its name"):
             pickle.dumps(first)
 
-    def test_scripts_can_send_theirs_to_pools(self):
+    def test_script_targets_can_be_sent_to_process_pools(self):
         code = (
             "import coflux, concurrent.futures, copy, multiprocessing\n"
             "@coflux.task\ndef inc(x):\n    return x + 1\n"
@@ -360,7 +358,7 @@ class OutsideTest(unittest.TestCase):
 
 
 class NameTest(EngineTest):
-    def test_methods_are_refused(self):
+    def test_methods_are_rejected(self):
         for call in (lambda: Model().fit(1), lambda: Model().fit.submit(1)):
             with self.assertRaisesRegex(
                 TypeError, r"test_modules/fit \(.*\).*: it is a method, .* Write a function"
@@ -372,7 +370,7 @@ class NameTest(EngineTest):
             [params["target"] for params in self.sent("submit_execution")], ["above", "below"]
         )
 
-    def test_calls_that_no_name_leads_to_raise(self):
+    def test_calls_of_unimportable_targets_raise(self):
         @cf.task()
         def local():
             return 3

@@ -46,8 +46,8 @@ def parse(text: str) -> Mail:
     return _mime.parse(wire(text), RECEIVED)
 
 
-class Parsing(unittest.TestCase):
-    def test_each_layout_gives_its_pdf(self) -> None:
+class ParsingTest(unittest.TestCase):
+    def test_each_layout_yields_its_pdf(self) -> None:
         plain = multipart("mixed", TEXT, file())
         logo = file('; filename="logo.png"', "image/png", more="Content-ID: <logo@x>\n")
         signature = multipart(
@@ -93,7 +93,7 @@ class Parsing(unittest.TestCase):
                 )
                 self.assertEqual(mail.eml and mail.eml.read_bytes(), wire(text))
 
-    def test_a_photo_that_the_html_does_not_display_is_an_attachment(self) -> None:
+    def test_photo_that_the_html_does_not_display_is_an_attachment(self) -> None:
         mail = parse(
             multipart(
                 "mixed",
@@ -142,7 +142,7 @@ class Parsing(unittest.TestCase):
         )
         self.assertEqual((mail.text, mail.html, mail.attachments), ("ä\nb", "<p>", []))
 
-    def test_malformed_headers_do_not_cost_the_attachment(self) -> None:
+    def test_malformed_headers_do_not_lose_the_attachment(self) -> None:
         for header in (
             'From: "',
             "From: a@",
@@ -159,8 +159,8 @@ class Parsing(unittest.TestCase):
                 (mail.subject + mail.sender + mail.message_id).encode()
                 _mime.describe(wire(header))
 
-    def test_what_would_be_garbled_is_refused(self) -> None:
-        for text, sentence in [
+    def test_malformed_emails_are_rejected(self) -> None:
+        for text, pattern in [
             (multipart("mixed", TEXT, file())[:-40], "cut off"),
             (file() + "*", "not valid base64"),
             ("Content-Type: multipart/mixed\n\nx", "no boundary"),
@@ -171,9 +171,9 @@ class Parsing(unittest.TestCase):
             (multipart("mixed", *[TEXT] * 10), "more than 9 parts"),
         ]:
             with (
-                self.subTest(sentence),
+                self.subTest(pattern),
                 mock.patch.multiple(_mime, MAX_FILES=3, MAX_PARTS=9),
-                self.assertRaisesRegex(ValueError, sentence),
+                self.assertRaisesRegex(ValueError, pattern),
             ):
                 parse(text)
         with (
@@ -190,7 +190,7 @@ class Parsing(unittest.TestCase):
 
 
 class Server:
-    """Answers as an imaplib connection does."""
+    """A fake imaplib connection."""
 
     def __init__(self) -> None:
         self.validity, self.next_uid = 1, 1
@@ -238,7 +238,7 @@ class Server:
         return "OK", data
 
 
-class Polling(unittest.TestCase):
+class PollingTest(unittest.TestCase):
     def setUp(self) -> None:
         self.server = Server()
         self.state: dict[str, Any] = {}
@@ -258,7 +258,7 @@ class Polling(unittest.TestCase):
         )
         return [each.reason if isinstance(each, Skipped) else each.subject for each in found]
 
-    def test_new_uids_neither_lose_nor_repeat_mails(self) -> None:
+    def test_new_uids_neither_lose_nor_repeat_emails(self) -> None:
         for existing in (True, False):
             self.server, self.state = Server(), {}
             self.server.add("old")
@@ -272,13 +272,13 @@ class Polling(unittest.TestCase):
                 [self.poll(existing=existing), self.poll(existing=existing)], [["new", "scan"], []]
             )
 
-    def test_a_mail_that_is_moved_back_gets_another_run(self) -> None:
+    def test_mail_that_is_moved_back_gets_another_run(self) -> None:
         self.server.add("a")
         self.poll()
         self.server.mails = {2: self.server.mails[1]}
         self.assertEqual(self.poll(), ["a"])
 
-    def test_mails_beyond_the_fingerprints_are_reported(self) -> None:
+    def test_emails_older_than_the_fingerprints_are_reported(self) -> None:
         self.patch(MAX_REMEMBERED=2)
         for day in range(1, 6):
             self.server.add(f"m{day}", day)
@@ -294,7 +294,7 @@ class Polling(unittest.TestCase):
         self.server.add("old")
         self.assertIn("1 of them", self.poll(existing=False, folder="Archive")[0])
 
-    def test_bad_mails_are_reported_and_block_nothing(self) -> None:
+    def test_bad_emails_are_reported_and_do_not_block_others(self) -> None:
         self.server.add("huge", body=TEXT * 100)
         self.server.add("broken", body=file() + "*")
         self.server.add("damaged")
@@ -307,7 +307,7 @@ class Polling(unittest.TestCase):
         self.assertEqual(good, "good")
         self.assertEqual(list(_poll._batches([1, Skipped("x"), 2], -1)), [[1, 2], Skipped("x")])
 
-    def test_a_full_disk_fails_the_poll_and_not_the_mail(self) -> None:
+    def test_full_disk_fails_the_poll_and_not_the_mail(self) -> None:
         self.server.add("a")
         with (
             mock.patch.object(_mime, "_write", side_effect=OSError("no space")),
@@ -316,7 +316,7 @@ class Polling(unittest.TestCase):
             self.poll()
         self.assertEqual(self.poll(), ["a"])
 
-    def test_a_backlog_comes_in_pages(self) -> None:
+    def test_backlog_is_paginated(self) -> None:
         for limit in ({"MAX_FILES": 2}, {"MAX_BYTES": 150}, {"SEARCH_PAGE": 2}):
             self.server, self.state = Server(), {}
             for subject in "abcde":
@@ -326,14 +326,14 @@ class Polling(unittest.TestCase):
                     [self.poll() for _ in range(4)], [["a", "b"], ["c", "d"], ["e"], []]
                 )
 
-    def test_it_continues_after_a_hand_written_trigger(self) -> None:
+    def test_resumes_from_the_state_of_a_custom_trigger(self) -> None:
         self.server.add("a")
         self.server.add("b")
         self.state = {"uid": 1}
         self.assertEqual(self.poll(), ["b"])
 
     def test_random_histories(self) -> None:
-        """Each mail gets one run under crashes, errors, deletions and slow migrations."""
+        """Each email gets one run under crashes, errors, deletions and slow migrations."""
         self.patch(MAX_FILES=3, SEARCH_PAGE=4, _FETCH_PAGE=3)
         parser = mock.patch.object(
             _mime, "parse", lambda raw, received: Mail(subject=raw.split()[1].decode())
@@ -377,7 +377,7 @@ class Polling(unittest.TestCase):
         self.assertEqual(sorted(found), sorted(sent))
 
 
-class Declaring(unittest.TestCase):
+class DeclarationTest(unittest.TestCase):
     def test_options_reach_the_node(self) -> None:
         def book(mail: Mail) -> None: ...
 
@@ -400,8 +400,8 @@ class Declaring(unittest.TestCase):
             _imap.encode_folder("Entwu\u0308rfe/R&D/日本語"), "Entw&APw-rfe/R&-D/&ZeVnLIqe-"
         )
 
-    def test_mistakes_get_a_sentence(self) -> None:
-        for host, options, sentence in [
+    def test_invalid_arguments_have_helpful_errors(self) -> None:
+        for host, options, pattern in [
             ("localhost:993", {}, "port="),
             ("localhost", {"password_secret": None}, "either password_secret"),
             ("localhost", {"password_secret": "hunter 2"}, "not the password$"),
@@ -409,7 +409,7 @@ class Declaring(unittest.TestCase):
             ("localhost", {"folder": "a\r\nb"}, "control characters"),
             ("localhost", {"max_size": "50M"}, "number of bytes"),
         ]:
-            with self.subTest(sentence), self.assertRaisesRegex((TypeError, ValueError), sentence):
+            with self.subTest(pattern), self.assertRaisesRegex((TypeError, ValueError), pattern):
                 new_mail(host, "invoices", **{"password_secret": "MAIL_PASSWORD", **options})
         with self.assertRaisesRegex(ValueError, "the secret NO_SUCH_SECRET is not set"):
             new_mail("localhost", "invoices", password_secret="NO_SUCH_SECRET")({})

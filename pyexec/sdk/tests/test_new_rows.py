@@ -18,7 +18,7 @@ from coflux._sources import _database
 ORDERS = "create table orders (id integer primary key autoincrement, item, created_at)"
 
 
-class Case(unittest.TestCase):
+class NewRowsTestCase(unittest.TestCase):
     def setUp(self) -> None:
         self.now = 1_800_000_000.0
         self.patch(time=types.SimpleNamespace(time=lambda: self.now))
@@ -48,7 +48,7 @@ class Case(unittest.TestCase):
         return [row.reason if isinstance(row, Skipped) else row["id"] for row in found]
 
 
-class Finding(Case):
+class PollingTest(NewRowsTestCase):
     def test_late_commits_get_one_run_each(self) -> None:
         self.insert(104, 106, 108)
         self.assertEqual(self.poll(), [104, 106, 108])
@@ -59,7 +59,7 @@ class Finding(Case):
         self.now += 60
         self.assertEqual((self.poll(), self.state), ([], before))  # an idle poll writes nothing
 
-    def test_a_row_is_a_dict_with_any_row_factory(self) -> None:
+    def test_row_is_a_dict_with_any_row_factory(self) -> None:
         self.insert(1)
         for factory in (
             None,
@@ -76,19 +76,19 @@ class Finding(Case):
                 new_rows(connect, "orders")({}), [{"id": 1, "item": "tea", "created_at": None}]
             )
 
-    def test_existing_rows_can_be_left_out_but_not_open_transactions(self) -> None:
+    def test_existing_false_skips_old_rows_but_not_late_commits(self) -> None:
         self.patch(MIN_WINDOW=3, BAND_ROWS=5)
         self.insert(*range(1, 16), 17, 18, 20)
         self.assertEqual(self.poll(existing=False), [])
         self.insert(16, 19, 21)
         self.assertEqual(self.poll(existing=False)[:3], [16, 19, 21])
 
-    def test_an_empty_table_counts_as_the_first_poll(self) -> None:
+    def test_empty_table_counts_as_the_first_poll(self) -> None:
         self.assertEqual(self.poll(existing=False), [])
         self.insert(1)
         self.assertEqual(self.poll(existing=False), [1])
 
-    def test_a_backlog_comes_in_pages_with_a_bounded_state(self) -> None:
+    def test_backlog_is_paginated_with_a_bounded_state(self) -> None:
         self.patch(MIN_WINDOW=5, MAX_WINDOW=40, BAND_ROWS=20)
         self.insert(*range(1, 1001, 2))
         for start in range(1, 1001, 50):
@@ -102,7 +102,7 @@ class Finding(Case):
             self.insert(id, item=item)
         self.assertEqual([self.poll(), self.poll()], [[1, 2, 3], [4]])
 
-    def test_a_row_beyond_the_limit_is_reported_once(self) -> None:
+    def test_row_beyond_the_limit_is_reported_once(self) -> None:
         self.patch(MIN_WINDOW=2)
         self.insert(1, 3, 4, 5)
         self.poll()
@@ -114,7 +114,7 @@ class Finding(Case):
         self.assertRegex(report, "1 row of orders with id <= 3 appeared .* raise lookback=")
         self.assertEqual(self.poll(), [])
 
-    def test_a_pause_longer_than_the_lookback_loses_nothing(self) -> None:
+    def test_pause_longer_than_the_lookback_loses_nothing(self) -> None:
         self.patch(MIN_WINDOW=1)
         self.insert(1, 3, 4, 5)
         self.poll()
@@ -131,7 +131,7 @@ class Finding(Case):
         self.insert(1)
         self.assertIn("If the ids have restarted", self.poll()[0])
 
-    def test_a_reloaded_row_is_not_new_but_a_reused_id_is(self) -> None:
+    def test_reloaded_row_is_not_new_but_a_reused_id_is(self) -> None:
         self.insert(1, 2)
         self.poll()
         self.db.execute("delete from orders")
@@ -175,7 +175,7 @@ class Finding(Case):
             with self.assertRaisesRegex(ValueError, "was reading orders by id.*triggers forget"):
                 self.poll(source, **options)
 
-    def test_it_continues_after_a_hand_written_trigger(self) -> None:
+    def test_resumes_from_the_state_of_a_custom_trigger(self) -> None:
         self.insert(1, 2, 3)
         self.state = {"last": 2}
         self.assertEqual([self.poll(), self.poll()], [[3], []])
@@ -227,7 +227,7 @@ class Finding(Case):
         )
 
 
-class Drivers(Case):
+class DriverTest(NewRowsTestCase):
     def test_every_paramstyle(self) -> None:
         self.insert(1, 2, item="100%")
         translations: dict[str, Any] = {
@@ -262,7 +262,7 @@ class Drivers(Case):
                 found = new_rows(connect, "select id from orders where item = '100%'")({})
                 self.assertEqual(found, [{"id": 1}, {"id": 2}])
 
-    def test_a_value_that_changes_on_the_way_back_is_refused(self) -> None:
+    def test_value_that_does_not_round_trip_is_rejected(self) -> None:
         self.insert(1, at="2027-01-01T10:00")
         self.addCleanup(sqlite3.converters.pop, "SPACED")
         sqlite3.register_converter("spaced", lambda value: value.decode().replace("T", " "))
@@ -275,11 +275,11 @@ class Drivers(Case):
                 order_by="at",
             )({})
 
-    def test_mistakes_get_a_sentence(self) -> None:
+    def test_invalid_arguments_have_helpful_errors(self) -> None:
         self.patch(MAX_WINDOW=1)
         self.insert(1, 2, at="2027-01-01")
         with closing(self.connect()) as connection:
-            for mistake, sentence in [
+            for mistake, pattern in [
                 (lambda: new_rows(connection, "orders"), "a function that connects"),
                 (lambda: self.poll("all orders"), "name of a table or a SELECT"),
                 (lambda: self.poll(order_by="id desc"), "plain column names"),
@@ -289,8 +289,8 @@ class Drivers(Case):
                 (lambda: self.poll(order_by="created_at", key="id"), "too many to track"),
             ]:
                 with (
-                    self.subTest(sentence),
-                    self.assertRaisesRegex((TypeError, ValueError), sentence),
+                    self.subTest(pattern),
+                    self.assertRaisesRegex((TypeError, ValueError), pattern),
                 ):
                     mistake()
         self.assertEqual(self.state, {})

@@ -14,7 +14,7 @@ def wire(**options):
 
 
 class OptionsTest(unittest.TestCase):
-    def test_reuse_of_processes(self):
+    def test_reuse_process(self):
         for given, calls in [(False, 0), (True, 10_000), (0, 0), (500, 500)]:
             with self.subTest(given):
                 self.assertEqual(cf.task(reuse_process=given)(lambda: None).reuse, calls)
@@ -22,7 +22,8 @@ class OptionsTest(unittest.TestCase):
             with (
                 self.subTest(wrong),
                 self.assertRaisesRegex(
-                    ValueError, "^reuse_process cannot be .*Write True, or how many calls"
+                    ValueError,
+                    "^reuse_process cannot be .*Use True, or the maximum number of calls",
                 ),
             ):
                 cf.task(reuse_process=wrong)
@@ -80,7 +81,7 @@ class OptionsTest(unittest.TestCase):
                 self.assertEqual(wire(**options), want)
 
     def test_flags(self):
-        """An option that is simply on or off is sent under its own name, and only if it is on."""
+        """A boolean option is sent under its own name, and only if it is enabled."""
 
         def target():
             pass
@@ -137,20 +138,28 @@ class OptionsTest(unittest.TestCase):
             with self.subTest(time=time):
                 self.assertEqual(described(time), described(5400))
 
-    def test_refused(self):
+    def test_invalid_values_are_rejected(self):
         for options, kind, text in [
             ({"wait": "z"}, ValueError, r"Unrecognised parameter in wait \(z\)"),
             ({"memo": ["z"]}, ValueError, r"Unrecognised parameter in memo \(z\)"),
-            ({"cache": "long"}, ValueError, "cache must be a time such as '30s', .* not 'long'"),
-            ({"timeout": "60"}, ValueError, "timeout must be a time such as '30s', .* not '60'"),
-            ({"timeout": "1h "}, ValueError, "timeout must be a time such as"),
+            (
+                {"cache": "long"},
+                ValueError,
+                "cache must be a duration such as '30s', .* not 'long'",
+            ),
+            (
+                {"timeout": "60"},
+                ValueError,
+                "timeout must be a duration such as '30s', .* not '60'",
+            ),
+            ({"timeout": "1h "}, ValueError, "timeout must be a duration such as"),
             ({"timeout": "999999999999d"}, ValueError, "timeout is too long"),
             (
                 {"delay": [1]},
                 TypeError,
                 "delay must be a number of seconds, a string such as '15m' or a timedelta",
             ),
-            ({"timeout": -1}, ValueError, "timeout must be a time from 0, not -1"),
+            ({"timeout": -1}, ValueError, "timeout must be a non-negative duration, not -1"),
             ({"retries": "x"}, TypeError, "retries must be a number"),
             ({"defer": 5}, TypeError, "defer must be a bool or Defer"),
             ({"requires": {"a": [1]}}, TypeError, "requires must map names"),
@@ -172,7 +181,7 @@ class OptionsTest(unittest.TestCase):
                 wire(**options)
         with self.assertRaisesRegex(ValueError, r"Unrecognised parameter in Cache.params \(z\)"):
             wire(cache=cf.Cache(params="z"))
-        with self.assertRaisesRegex(TypeError, "memo of a workflow"):
+        with self.assertRaisesRegex(TypeError, "a workflow's memo"):
             cf.workflow(memo="a")
         with self.assertRaisesRegex(TypeError, "numbers: a task with yield cannot be recurrent"):
 

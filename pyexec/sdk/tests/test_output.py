@@ -1,4 +1,4 @@
-"""What a task prints and logs, as the engine hears it."""
+"""What a task prints and logs, as the engine receives it."""
 
 import io
 import json
@@ -10,7 +10,7 @@ import traceback
 import unittest
 from unittest import mock
 
-from engine import EngineTest
+from fake_engine import EngineTest
 
 from coflux import _logs, _options
 from coflux._runtime import _output
@@ -44,14 +44,14 @@ class OutputTest(EngineTest):
     def test_logging_keeps_level_and_name(self):
         for number, level in ((10, 0), (20, 2), (30, 4), (40, 5), (50, 5)):
             with self.subTest(number):
-                self.said.clear()
+                self.received.clear()
                 handler = logging.StreamHandler(self.stream)
                 handler.emit(
                     logging.LogRecord("shop.prices", number, __file__, 1, "no %s", ("price",), None)
                 )
                 self.assertEqual(self.lines(), [(level, "no price", {"logger": "shop.prices"})])
 
-    def test_logging_keeps_the_format_of_the_user(self):
+    def test_logging_keeps_a_custom_format(self):
         handler = logging.StreamHandler(self.stream)
         handler.setFormatter(logging.Formatter(logging.BASIC_FORMAT))
         handler.emit(logging.LogRecord("shop", 40, __file__, 1, "first\nsecond", (), None))
@@ -60,7 +60,7 @@ class OutputTest(EngineTest):
             self.lines(), [(5, "ERROR:shop:first", {}), (5, "second", {}), (3, "plain", {})]
         )
 
-    def test_tracebacks_are_without_frames_of_the_package(self):
+    def test_tracebacks_omit_package_frames(self):
         try:
             _options.Retries(-1)
         except ValueError:
@@ -74,7 +74,7 @@ class OutputTest(EngineTest):
         )
         self.assertEqual([line for line in shown if "raise" in line], [])
 
-    def test_a_record_does_not_continue_a_progress_bar(self):
+    def test_record_does_not_continue_a_progress_bar(self):
         self.stream.write("\r 50%")
         logging.StreamHandler(self.stream).emit(
             logging.LogRecord("root", 40, __file__, 1, "bad", (), None)
@@ -85,20 +85,20 @@ class OutputTest(EngineTest):
         cases = {
             "tqdm": (["\r 0%", "\r 50%", "\r100%", "\n"], ["100%"]),
             "return at the end": (["1%\r", "2%\r", "3%\r"], ["3%"]),
-            "wiped away": (["\r 50%", "\r    \r", "done\n"], ["done"]),
-            "wiped away at the end": (["\r 50%", "\r    \r"], []),
+            "erased": (["\r 50%", "\r    \r", "done\n"], ["done"]),
+            "erased at the end": (["\r 50%", "\r    \r"], []),
             "Windows lines": (["a\r\n", "b\r\n"], ["a", "b"]),
         }
         for name, (texts, want) in cases.items():
             with self.subTest(name), mock.patch.object(_output, "PROGRESS_INTERVAL", float("inf")):
-                self.said.clear()
+                self.received.clear()
                 for text in texts:
                     self.stream.write(text)
                     self.stream.flush()
                 self.stream._send_rest(final=True)
                 self.assertEqual([line for _, line, _ in self.lines()], want)
 
-    def test_long_progress_is_seen(self):
+    def test_slow_progress_bar_is_logged_periodically(self):
         with mock.patch.object(_output, "PROGRESS_INTERVAL", 0):
             for text in ("\r 1%", "\r 2%"):
                 self.stream.write(text)
@@ -106,9 +106,7 @@ class OutputTest(EngineTest):
         self.assertEqual([line for _, line, _ in self.lines()], [" 1%", " 2%"])
 
     def forked(self):
-        """What the stream writes to the captured descriptor is seen as from a process that user
-        code has forked.
-        """
+        """Simulates a child forked by user code, and returns the list of its writes."""
         self.addCleanup(setattr, self.context.channel, "pid", os.getpid())
         self.context.channel.pid += 1
         written = []
@@ -158,21 +156,21 @@ class OutputTest(EngineTest):
             "\x01" * 30000,
         )
 
-    def test_a_forked_process_may_write_elsewhere(self):
+    def test_forked_process_may_write_elsewhere(self):
         written = self.forked()
         with tempfile.TemporaryFile() as file:
             os.dup2(file.fileno(), self.real.fileno())
             print("into the file", file=self.stream)
         self.assertEqual(b"".join(written), b"into the file\n")
 
-    def test_parts_of_a_line_are_marked(self):
+    def test_partial_lines_are_marked(self):
         for text in (".", ".", " done\nnext\n"):
             self.stream.write(text)
             self.stream.flush()
         parts = [(line["template"], line.get("open")) for line in self.sent("log")]
         self.assertEqual(parts, [(".", True), (".", True), (" done", False), ("next", None)])
 
-    def test_a_line_that_was_flushed_is_ended(self):
+    def test_line_that_was_flushed_is_ended(self):
         self.stream.write("all")
         self.stream.flush()
         self.stream.write("\n\n")
@@ -181,7 +179,7 @@ class OutputTest(EngineTest):
             [("all", True), ("", False)],
         )
 
-    def test_it_can_be_used_as_any_stream(self):
+    def test_supports_the_text_stream_interface(self):
         self.stream.reconfigure(
             encoding="utf-8", errors="replace", line_buffering=True, write_through=True
         )

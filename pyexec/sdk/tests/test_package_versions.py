@@ -1,4 +1,4 @@
-"""What is said of values whose package has another version where they are read."""
+"""Reports about values that are loaded with a different version of their package."""
 
 import os
 import sys
@@ -41,7 +41,7 @@ class PackageVersionsTest(unittest.TestCase):
             patch.start()
             self.addCleanup(patch.stop)
 
-    def pass_on(self, value, version):
+    def round_trip(self, value, version):
         with mock.patch.dict(os.environ, COFLUX_NODE="a"):
             wires = [
                 _codec.serialize(value, self.directory, keyed=keyed) for keyed in (False, True)
@@ -52,41 +52,42 @@ class PackageVersionsTest(unittest.TestCase):
         ):
             return [_codec.deserialize(wire) for wire in wires][0]
 
-    def test_the_same_version_is_not_mentioned(self):
-        self.assertEqual(self.pass_on([Table(7)], "3.1")[0].shape, (7, 2))
+    def test_same_version_is_not_mentioned(self):
+        self.assertEqual(self.round_trip([Table(7)], "3.1")[0].shape, (7, 2))
         self.assertEqual(_package_versions.differences(True), [])
 
-    def test_what_is_read_all_the_same(self):
-        said = "a Table was made by tables 3.1 on the node a, and the node b has tables "
-        self.pass_on(Table(7), "3.0")
+    def test_mismatch_is_reported_when_the_value_loads(self):
+        prefix = "a Table was created by tables 3.1 on node a, and node b has tables "
+        self.round_trip(Table(7), "3.0")
         self.assertEqual(_package_versions.differences(False), [])
-        self.pass_on(Table(7), "3.0")
-        self.assertEqual(_package_versions.differences(True), [said + "3.0"])
-        self.pass_on(Table(7), "2.3")
-        self.assertEqual(_package_versions.differences(False), [said + "2.3"])
+        self.round_trip(Table(7), "3.0")
+        self.assertEqual(_package_versions.differences(True), [prefix + "3.0"])
+        self.round_trip(Table(7), "2.3")
+        self.assertEqual(_package_versions.differences(False), [prefix + "2.3"])
 
-    def test_what_cannot_be_read(self):
+    def test_unloadable_value(self):
         with self.assertRaisesRegex(
             ValueError,
-            "by tables 3.1 on the node a, and the node b has tables 2.3. A value .* NotImplementedError: categories. Install",
+            "by tables 3.1 on node a, and node b has tables 2.3. A value .* NotImplementedError:"
+            " categories. Install",
         ):
-            self.pass_on(Table(7, broken=True), "2.3")
+            self.round_trip(Table(7, broken=True), "2.3")
 
-    def test_another_table_is_refused(self):
+    def test_changed_shape_is_rejected(self):
         for value in (Table(7), {"x": Table(7)}, {1, Table(7)}):
             with self.assertRaisesRegex(
                 ValueError,
                 r"has tables 1.0, which cannot read it: its shape would be \[584, 1\], not \[7, 2\]",
             ):
-                self.pass_on(value, "1.0")
+                self.round_trip(value, "1.0")
 
-    def test_many_are_one_value(self):
-        self.assertEqual(len(self.pass_on([Table(n) for n in range(99)], "3.0")), 99)
+    def test_mismatch_is_reported_once(self):
+        self.assertEqual(len(self.round_trip([Table(n) for n in range(99)], "3.0")), 99)
         self.assertEqual(len(_package_versions.differences(True)), 1)
 
-    def test_a_large_value_that_contains_itself(self):
+    def test_large_value_that_contains_itself(self):
         value = [None] * 9
         value[0] = value
         with mock.patch.object(_encoder, "MAX_ITEMS", 5):
-            read = self.pass_on(value, "3.0")
+            read = self.round_trip(value, "3.0")
         self.assertIs(read[0], read)

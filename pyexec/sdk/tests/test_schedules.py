@@ -7,7 +7,7 @@ from coflux._runtime._execution import Context
 
 
 class SchedulesTest(unittest.TestCase):
-    def test_a_manifest_has_the_schedule(self):
+    def test_manifest_has_the_schedule(self):
         @workflow(
             schedule="0 2 * * *",
             timezone="Europe/Berlin",
@@ -39,7 +39,7 @@ class SchedulesTest(unittest.TestCase):
         self.assertEqual(often.definition["schedule"], {"every": 900_000, "catchUp": "all"})
         self.assertNotIn("schedule", never.definition)
 
-    def test_a_manifest_has_the_calendar(self):
+    def test_manifest_has_the_calendar(self):
         @workflow(schedule="0 9 25 * *", calendar="bank", free_day="before")
         def salaries():
             pass
@@ -49,7 +49,7 @@ class SchedulesTest(unittest.TestCase):
             {"cron": "0 9 25 * *", "calendar": "bank", "freeDay": "before"},
         )
 
-    def test_a_manifest_has_the_alerting_options(self):
+    def test_manifest_has_the_alerting_options(self):
         @workflow(late_after="10m", deadline=timedelta(hours=2), on_failure="page")
         def nightly():
             pass
@@ -60,16 +60,16 @@ class SchedulesTest(unittest.TestCase):
         )
 
     def test_invalid_options_are_reported(self):
-        for options, said in (
-            ({"schedule": "@daily", "every": "1h"}, "exclude each other"),
-            ({"overlap": "skip"}, "overlap is that of a schedule"),
-            ({"calendar": "bank"}, "calendar is that of a schedule"),
-            ({"schedule": "@daily", "free_day": "after"}, "give calendar="),
+        for options, pattern in (
+            ({"schedule": "@daily", "every": "1h"}, "mutually exclusive"),
+            ({"overlap": "skip"}, "overlap requires a schedule"),
+            ({"calendar": "bank"}, "calendar requires a schedule"),
+            ({"schedule": "@daily", "free_day": "after"}, "pass calendar="),
             ({"every": "often"}, "such as '30s'"),
             ({"schedule": "@daily", "overlap": "never"}, "'skip', 'queue', 'cancel' or 'allow'"),
-            ({"schedule": "@daily", "catch_up": "some"}, "catch_up must be a time"),
+            ({"schedule": "@daily", "catch_up": "some"}, "catch_up must be a duration"),
         ):
-            with self.subTest(options), self.assertRaisesRegex(ValueError, said):
+            with self.subTest(options), self.assertRaisesRegex(ValueError, pattern):
                 workflow(**options)
         with self.assertRaisesRegex(TypeError, "schedule must be a string"):
             workflow(schedule=5)

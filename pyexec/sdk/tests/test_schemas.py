@@ -1,4 +1,4 @@
-"""The JSON Schemas of parameters, by which nodes check arguments before a run exists."""
+"""The JSON Schemas of parameters, which nodes use to validate arguments before a run exists."""
 
 import dataclasses
 import datetime
@@ -23,7 +23,7 @@ class Open(enum.Enum):
 
 
 class Fields:
-    model_fields = "no model of pydantic"
+    model_fields = "not a pydantic model"
 
 
 @dataclasses.dataclass
@@ -64,7 +64,7 @@ class SchemasTest(unittest.TestCase):
             (typing.NewType("Sku", str), {"type": "string"}),
             (Fields, None),
             (list, {"type": "array"}),
-            # These decide themselves what they accept.
+            # These have no schema, so they accept everything.
             (Open, None),
             (typing.Any, None),
             (int | Open, None),
@@ -91,7 +91,7 @@ class SchemasTest(unittest.TestCase):
         }
         self.assertEqual(_schemas.schemas(fn), {"plan": want})
 
-    def test_defaults_and_stars(self):
+    def test_defaults_and_variadic_parameters(self):
         def fn(a: int = None, b: int | None = None, *c: int, d=1, **e: str):
             pass
 

@@ -18,7 +18,7 @@ from coflux import File
 WANTED = [{"region": "Süd", "net_amount": "2,50"}, {"region": "north", "net_amount": None}]
 
 
-class Case(unittest.TestCase):
+class RowsTestCase(unittest.TestCase):
     name = "sales.csv"
 
     def read(
@@ -38,16 +38,18 @@ class Case(unittest.TestCase):
     def values(self, content: bytes | str, *columns: str, **options: Any) -> list[tuple[Any, ...]]:
         return [tuple(row.values()) for row in self.read(content, *columns, **options)]
 
-    def refuses(self, content: bytes | str, sentence: str, *columns: str, **options: Any) -> None:
-        with self.subTest(sentence, content=content[:80]):
-            with self.assertRaisesRegex(ValueError, sentence) as caught:
+    def assert_rejected(
+        self, content: bytes | str, pattern: str, *columns: str, **options: Any
+    ) -> None:
+        with self.subTest(pattern, content=content[:80]):
+            with self.assertRaisesRegex(ValueError, pattern) as caught:
                 self.read(content, *columns, **options)
             self.assertIs(type(caught.exception), ValueError)  # the desk shows no subclass
             self.assertRegex(str(caught.exception), r"^[^\n]*\.$")
             str(caught.exception).encode()
 
 
-class Structure(Case):
+class StructureTest(RowsTestCase):
     def test_separators_and_headings(self) -> None:
         for content in [
             'region,net_amount\nSüd,"2,50"\nnorth,\n'.encode(),
@@ -64,12 +66,12 @@ class Structure(Case):
         )
         self.assertEqual(self.values("Gro\u0308ße\n1\n", "größe"), [("1",)])
 
-    def test_the_error_names_the_cause(self) -> None:
-        for content, sentence in [
+    def test_error_names_the_cause(self) -> None:
+        for content, pattern in [
             (b"Name;Sum\n", "sales.csv has no column with the heading amount."),
             (b"", "empty, .* heading name or amount"),
             (b"name,amount,Name\n", "several columns"),
-            (b"\xd0\xcf\x11\xe0", "old format of Excel"),
+            (b"\xd0\xcf\x11\xe0", "old Excel format"),
             (b"<html><table><tr><th>name</th><th>amount</th></tr></table></html>", "a web page"),
             (
                 b'<?xml version="1.0"?>\n<Workbook xmlns="urn:schemas-microsoft-com:office:spreadsheet"><Table>',
@@ -78,14 +80,16 @@ class Structure(Case):
             (b"%PDF-1.7\n\xe2\xe3", "a PDF"),
             (b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR", "not a spreadsheet"),
         ]:
-            self.refuses(content, sentence)
+            self.assert_rejected(content, pattern)
 
     def test_stray_quotation_marks(self) -> None:
         for rows in [
             'a,"2\nb,3\n', '"a,2', '"Big box,1\nCup,2\n"Small box,3\nPen,4\n', '"Big box,1\nScreen 24",2\n', '"a,"1\n', '"a,1\n' + "b,2\n" * 40_000,
         ]:  # fmt: skip
-            self.refuses("name,amount\n" + rows, "Row 2 of sales.csv has a stray quotation mark")
-        self.refuses('"Sales\nname,amount\na,1\n', "Row 1 .* stray")
+            self.assert_rejected(
+                "name,amount\n" + rows, "Row 2 of sales.csv has a stray quotation mark"
+            )
+        self.assert_rejected('"Sales\nname,amount\na,1\n', "Row 1 .* stray")
         self.assertEqual(
             self.values('name;amount\n24" screen;1\n"two\n""lines""" ;2\n'),
             [('24" screen', "1"), ('two\n"lines"', "2")],
@@ -106,7 +110,7 @@ class Structure(Case):
             "Desk,12,50,\nPen,7,\n",
             "Smith, John,5,\nPen,7,\n",
         ]:
-            self.refuses("name,amount,note\n" + rows, "Row 2 of sales.csv has more values")
+            self.assert_rejected("name,amount,note\n" + rows, "Row 2 of sales.csv has more values")
         self.assertEqual(
             self.values("name,amount,tax\na,1,250,\nb,2,3,\n"), [("a", "1"), ("b", "2")]
         )
@@ -125,7 +129,7 @@ class Structure(Case):
             with self.subTest(options), self.assertRaises((TypeError, LookupError)):
                 self.read("name,amount\n", **options)
 
-    def test_a_workbook_without_openpyxl(self) -> None:
+    def test_workbook_without_openpyxl(self) -> None:
         with (
             mock.patch.dict(sys.modules, openpyxl=None),
             self.assertRaisesRegex(ImportError, "pip install openpyxl"),
@@ -147,7 +151,7 @@ WESTERN = (
 )
 
 
-class Encodings(Case):
+class EncodingTest(RowsTestCase):
     def setUp(self) -> None:
         without_chardet = mock.patch("coflux._sheets._encodings._detect", return_value=None)
         without_chardet.start()
@@ -169,23 +173,25 @@ class Encodings(Case):
             with self.subTest(names):
                 self.assertEqual(self.names(table(names, "cp1252")), names)
 
-    def test_garbled_text_is_refused_unless_the_encoding_is_given(self) -> None:
+    def test_garbled_text_is_rejected_unless_the_encoding_is_given(self) -> None:
         for encoding, names in {
             "cp1250": "Łukasz Żółć|Łódź|Částka|Dvořák|Gdańsk|Marković|Enikő|Kučera", "cp1251": "Иванов|Петров", "cp1253": "Αθήνα", "cp1254": "Ertaş",
             "cp932": "山田|田中", "gbk": "张三", "mac-roman": "Müller|José|Köln", "cp850": "Müller|José",
         }.items():  # fmt: skip
             for name in names.split("|"):
-                self.refuses(
+                self.assert_rejected(
                     table(f"Ann|{name}", encoding),
                     "Row 3 of sales.csv would be read as .*CSV UTF-8",
                 )
                 self.assertEqual(self.names(table(name, encoding), encoding=encoding), name)
 
-    def test_a_bad_byte(self) -> None:
+    def test_bad_byte(self) -> None:
         content = table("Müller|José", "utf-8") + b"Ren\xe9;3\n"
-        self.refuses(content, 'Row 4 .* not valid UTF-8, in "Ren\\?"')
-        self.refuses(b"\xef\xbb\xbfname;amount\nRen\xe9;3\n", "Row 2 .* not valid UTF-8")
-        self.refuses(b"name;amount\n\x81;3\n", "Row 2 .* not valid CP1250", encoding="cp1250")
+        self.assert_rejected(content, 'Row 4 .* not valid UTF-8, in "Ren\\?"')
+        self.assert_rejected(b"\xef\xbb\xbfname;amount\nRen\xe9;3\n", "Row 2 .* not valid UTF-8")
+        self.assert_rejected(
+            b"name;amount\n\x81;3\n", "Row 2 .* not valid CP1250", encoding="cp1250"
+        )
 
     def test_only_the_requested_columns_count(self) -> None:
         self.assertEqual(self.values(table("Иванов", "cp1251"), "amount"), [("1",)])
@@ -200,7 +206,7 @@ class Encodings(Case):
         names = f"{WESTERN}|Barsebäckværket"
         self.assertEqual(self.names(table(names, "cp1252"), warns="Barsebäckværket"), names)
 
-    def test_a_heading_shows_the_encoding(self) -> None:
+    def test_heading_shows_the_encoding(self) -> None:
         self.assertEqual(
             self.values("Částka CZK;name\n1;Dvořák Tomáš\n".encode("cp1250"), "name", "Částka CZK"),
             [("Dvořák Tomáš", "1")],
@@ -212,7 +218,7 @@ class Encodings(Case):
 
 
 @unittest.skipUnless(importlib.util.find_spec("chardet"), "needs chardet")
-class Detection(Case):
+class DetectionTest(RowsTestCase):
     def test_enough_text_is_read_with_a_warning(self) -> None:
         if [*map(int, importlib.import_module("chardet").__version__.split(".")[:2])] < [7, 8]:
             self.skipTest("needs chardet 7.8")
@@ -222,18 +228,18 @@ class Detection(Case):
                 [(name,) for name in names.split("|")],
             )
 
-    def test_western_and_short_texts_are_not_guessed(self) -> None:
+    def test_western_and_short_text_is_not_guessed(self) -> None:
         self.assertEqual(
             self.values(table(WESTERN, "cp1252"), "name"), [(name,) for name in WESTERN.split("|")]
         )
-        self.refuses(table("Łukasz Żółć", "cp1250"), "would be read as")
+        self.assert_rejected(table("Łukasz Żółć", "cp1250"), "would be read as")
 
 
 def column(cells: str) -> str:
     return "name;amount\n" + "".join(f"x;{cell}\n" for cell in cells.split("|"))
 
 
-class Types(Case):
+class TypesTest(RowsTestCase):
     def test_one_format_for_the_column(self) -> None:
         last, first = date(2026, 12, 31), date(2026, 2, 1)
         for kind, cells, wanted in [
@@ -277,8 +283,8 @@ class Types(Case):
                     repr(wanted),
                 )
 
-    def test_a_dash_in_place_of_zero_is_refused(self) -> None:
-        self.refuses(column("Fr. 12.-|Fr. –.50"), "Row 3", types={"amount": Decimal})
+    def test_dash_in_place_of_zero_is_rejected(self) -> None:
+        self.assert_rejected(column("Fr. 12.-|Fr. –.50"), "Row 3", types={"amount": Decimal})
 
     def test_years_with_two_digits(self) -> None:
         self.assertEqual(
@@ -286,7 +292,7 @@ class Types(Case):
             [("x", date(2026, 12, 31))],
         )
 
-    def test_a_total_is_kept_with_a_warning(self) -> None:
+    def test_total_is_kept_with_a_warning(self) -> None:
         for label, warns in [("Total", "looks like a total .*row 4"), ("", "row 4"), ("c", "")]:
             self.assertEqual(
                 len(
@@ -309,8 +315,8 @@ class Types(Case):
                 "name;amount\n" + rows.replace("|", "\n"), types={"amount": int}, warns=warns
             )
 
-    def test_what_does_not_fit_is_refused_with_its_row(self) -> None:
-        for kind, cells, sentence in [
+    def test_invalid_cell_is_reported_with_its_row(self) -> None:
+        for kind, cells, pattern in [
             (
                 Decimal,
                 "7|1.200|3.450",
@@ -353,4 +359,4 @@ class Types(Case):
                 ]
             ),
         ]:
-            self.refuses(column(cells), sentence, types={"amount": kind})
+            self.assert_rejected(column(cells), pattern, types={"amount": kind})

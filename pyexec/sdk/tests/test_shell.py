@@ -7,12 +7,12 @@ from coflux import shell
 
 
 class ShellTest(unittest.TestCase):
-    def test_a_command_runs_as_with_cron(self):
+    def test_command_runs_as_with_cron(self):
         code = """from coflux import shell; shell.run('echo "$GREETING" "$PATH"; pwd; cat; test "$LOGNAME" = "$USER"', {"GREETING": "hello", "HOME": "/", "LOGNAME": "joe"}, "text")"""
         done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
         self.assertEqual(done.stdout, b"hello /usr/bin:/bin\n/\ntext")
 
-    def test_a_command_has_the_variables_of_the_machine(self):
+    def test_command_gets_the_system_environment(self):
         with tempfile.NamedTemporaryFile("w") as file:
             file.write(
                 "# all users\nPATH=/games\nexport LANG='de_DE.UTF-8'  # German\nhttp_proxy=\"http://proxy:3128/\"\nno variable\n"
@@ -22,7 +22,7 @@ class ShellTest(unittest.TestCase):
             done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
         self.assertEqual(done.stdout, b"de_DE.UTF-8 http://proxy:3128/ /usr/bin:/bin\n")
 
-    def test_the_user_of_commands_is_known(self):
+    def test_whoami(self):
         self.assertEqual(
             shell.whoami(),
             subprocess.run(
@@ -30,6 +30,6 @@ class ShellTest(unittest.TestCase):
             ).stdout.strip(),
         )
 
-    def test_a_run_fails_with_its_command(self):
+    def test_run_fails_with_its_command(self):
         with self.assertRaisesRegex(subprocess.CalledProcessError, "exit 3.* exit status 3"):
             shell.run("exit 3")

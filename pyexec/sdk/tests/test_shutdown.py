@@ -1,4 +1,4 @@
-"""The time that threads and exit handlers have after the result."""
+"""The grace period for threads and exit handlers after the result."""
 
 import time
 import unittest
@@ -12,7 +12,7 @@ def nothing():
 
 
 class ShutdownTest(unittest.TestCase):
-    def test_time_after_a_value(self):
+    def test_linger_duration(self):
         node = {"linger_ms": 300_000}
         for options, params, value, want in (
             ({}, node, 1, 300),

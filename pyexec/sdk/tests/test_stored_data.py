@@ -101,7 +101,7 @@ def state(value):
     return type(value), value
 
 
-class StoredData(unittest.TestCase):
+class StoredDataTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         with open(os.path.join(os.path.dirname(__file__), "stored_data.json")) as file:

@@ -1,4 +1,4 @@
-"""Streams: what is said on the wire, and what a loop gets."""
+"""Streams: their wire messages, and the items that a loop receives."""
 
 import asyncio
 import csv
@@ -8,7 +8,7 @@ import sqlite3
 import threading
 import unittest
 
-from engine import EngineTest
+from fake_engine import EngineTest
 
 import coflux as cf
 from coflux import _streams, _target
@@ -22,31 +22,31 @@ def inline(value):
 class StreamTest(EngineTest):
     def setUp(self):
         super().setUp()
-        self.answers["stream_register"] = lambda params: {
+        self.handlers["stream_register"] = lambda params: {
             "id": f"R:1_{params['position']}",
             "index": params["position"],
             "head": -1,
         }
         _streams._writers.clear()
 
-    def read_pending(self, method, **params):
+    def push(self, method, **params):
         self.out.write(json.dumps({"method": method, "params": params}).encode() + b"\n")
 
     def written(self):
-        """What was sent until all streams were written."""
+        """Waits for all writers, and returns their append and close messages."""
         for writer in _streams._writers:
             writer.thread.join()
         return [
             (name, params)
-            for name, params in self.said_until_now()
+            for name, params in self.received_so_far()
             if name in ("stream_append", "stream_close")
         ]
 
-    def said_until_now(self):
+    def received_so_far(self):
         self.sent("")
-        return self.said
+        return self.received
 
-    def test_a_writer_makes_what_is_wanted(self):
+    def test_writer_produces_on_demand(self):
         made = []
 
         def numbers():
@@ -58,8 +58,8 @@ class StreamTest(EngineTest):
         self.assertEqual(stream.id, "R:1_0")
         self.sent("")
         self.assertEqual(made, [])
-        self.read_pending("stream_demand", index=0, n=2)
-        self.read_pending("stream_demand", index=0, n=2)
+        self.push("stream_demand", index=0, n=2)
+        self.push("stream_demand", index=0, n=2)
         self.assertEqual(
             self.written(),
             [
@@ -72,9 +72,9 @@ class StreamTest(EngineTest):
         )
         self.assertEqual((made, self.context.writing), ([0, 1, 2], 0))
 
-    def test_iterators_that_stay_in_their_process(self):
+    def test_unpicklable_iterators_become_streams(self):
         stream = _target.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
-        self.read_pending("stream_demand", index=0, n=9)
+        self.push("stream_demand", index=0, n=9)
         self.assertEqual(
             [
                 params["value"]["value"]["items"]
@@ -96,7 +96,7 @@ class StreamTest(EngineTest):
     def test_options(self):
         for options in ({"buffer": 3, "timeout": 2}, {"buffer": None}):
             cf.stream((n for n in ()), **options)
-        self.read_pending("stream_demand", index=0, n=1)
+        self.push("stream_demand", index=0, n=1)
         self.written()
         self.assertEqual(
             self.sent("stream_register"),
@@ -105,24 +105,24 @@ class StreamTest(EngineTest):
         for wrong in ({"buffer": -1}, {"buffer": True}, {"timeout": 0}):
             with self.assertRaises(ValueError):
                 cf.stream((n for n in ()), **wrong)
-        with self.assertRaisesRegex(TypeError, "made of a generator, not of list"):
+        with self.assertRaisesRegex(TypeError, "takes a generator, not list"):
             cf.stream([1])
 
-    def test_options_of_the_task(self):
-        """They count where the code does not say more."""
+    def test_task_options_are_the_defaults(self):
+        """They apply unless stream() overrides them."""
         self.context.streams = cf.Streams(buffer=7, timeout=5).wire()
         for options in ({}, {"buffer": 0}, {"buffer": None}, {"timeout": None}, {"timeout": 1}):
             cf.stream((n for n in ()), **options)
         for index in (0, 1, 3, 4):
-            self.read_pending("stream_demand", index=index, n=1)
+            self.push("stream_demand", index=index, n=1)
         self.written()
         self.assertEqual(
             [(p.get("buffer"), p.get("timeout_ms")) for p in self.sent("stream_register")],
             [(7, 5000), (0, 5000), (None, 5000), (7, None), (7, 1000)],
         )
 
-    def test_streams_that_are_opened_at_once(self):
-        """Each has a number of its own. The engine would take the second request for a repeat."""
+    def test_concurrently_opened_streams(self):
+        """Each needs its own position, or the engine would treat the second request as a retry."""
         ask, both = self.context.ask, threading.Barrier(2)
 
         def late(method, params):
@@ -143,7 +143,7 @@ class StreamTest(EngineTest):
             sorted(params["index"] for _, params in self.written()), [0, 0, 0, 1, 1, 1]
         )
 
-    def test_a_writer_that_fails(self):
+    def test_writer_that_fails(self):
         def fails():
             yield 1
             raise ValueError("no more")
@@ -155,7 +155,7 @@ class StreamTest(EngineTest):
             (inline(1), "builtins.ValueError", "no more"),
         )
 
-    def test_a_writer_that_is_stopped(self):
+    def test_writer_that_is_stopped(self):
         ended = []
 
         def endless():
@@ -166,12 +166,12 @@ class StreamTest(EngineTest):
                 ended.append(True)
 
         cf.stream(endless())
-        self.read_pending("stream_demand", index=0, n=1)
-        self.read_pending("stream_force_close", index=0, reason="timeout")
+        self.push("stream_demand", index=0, n=1)
+        self.push("stream_force_close", index=0, reason="timeout")
         self.assertEqual([name for name, _ in self.written()], ["stream_append"])
         self.assertEqual(ended, [True])
 
-    def test_a_close_reaches_a_writer_without_a_limit(self):
+    def test_close_reaches_a_writer_without_a_limit(self):
         begun, ended = threading.Event(), []
 
         def endless():
@@ -184,11 +184,11 @@ class StreamTest(EngineTest):
 
         cf.stream(endless(), buffer=None)
         begun.wait(10)
-        self.read_pending("stream_force_close", index=0, reason="timeout")
+        self.push("stream_force_close", index=0, reason="timeout")
         self.written()
         self.assertEqual(ended, [True])
 
-    def test_an_async_generator(self):
+    def test_async_generator(self):
         async def numbers():
             for n in range(2):
                 await asyncio.sleep(0)
@@ -201,13 +201,11 @@ class StreamTest(EngineTest):
 
     def read(self, stream, items, reason="complete", error=None, number=0):
         read = iter(stream)
-        self.read_pending(
-            "stream_items", subscription_id=number, items=[[n, inline(n)] for n in items]
-        )
-        self.read_pending("stream_closed", subscription_id=number, reason=reason, error=error)
+        self.push("stream_items", subscription_id=number, items=[[n, inline(n)] for n in items])
+        self.push("stream_closed", subscription_id=number, reason=reason, error=error)
         return read
 
-    def test_a_reader(self):
+    def test_reader(self):
         stream = _codec.deserialize(inline({"type": "stream", "id": "R:2_0"}))
         self.assertEqual(list(self.read(stream, range(20))), list(range(20)))
         part = stream.partition(2, 1).slice(1, 5)
@@ -239,7 +237,7 @@ class StreamTest(EngineTest):
         self.assertEqual(self.context.serialize(stream)["value"], {"type": "stream", "id": "R:2_0"})
 
     def test_many_readers_in_an_event_loop(self):
-        """They do not wait for threads that others have while these wait for items."""
+        """Readers that are waiting for items do not starve the others of threads."""
         last = 40
 
         async def first(number):
@@ -249,21 +247,19 @@ class StreamTest(EngineTest):
         async def read():
             tasks = [asyncio.ensure_future(first(number)) for number in range(last + 1)]
             await asyncio.sleep(0)  # all of them begin
-            self.read_pending("stream_items", subscription_id=last, items=[[0, inline("x")]])
+            self.push("stream_items", subscription_id=last, items=[[0, inline("x")]])
             done, _ = await asyncio.wait(tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED)
             for number in range(last):
-                self.read_pending(
-                    "stream_closed", subscription_id=number, reason="complete", error=None
-                )
+                self.push("stream_closed", subscription_id=number, reason="complete", error=None)
             await asyncio.gather(*tasks)
             return [task.result() for task in done]
 
         self.assertEqual(asyncio.run(read()), ["x"])
 
-    def test_a_loop_inside_of_suspense(self):
+    def test_loop_inside_suspense(self):
         total, other = cf.Checkpoint("total", default=0), cf.Checkpoint("other")
-        self.answers["select"] = lambda params: {"winner": 0, "status": "ok"}
-        place = "_cursor/R:2_0/0,None,1"
+        self.handlers["select"] = lambda params: {"winner": 0, "status": "ok"}
+        cursor = "_cursor/R:2_0/0,None,1"
 
         def saved():
             return [
@@ -278,14 +274,14 @@ class StreamTest(EngineTest):
                     other.set("a")
                     other.reset()
         self.assertEqual(
-            saved(), [{"total": 1, place: 1}, {"total": 3, place: 2}, {"total": 6, place: 3}]
+            saved(), [{"total": 1, cursor: 1}, {"total": 3, cursor: 2}, {"total": 6, cursor: 3}]
         )
         self.assertEqual(self.sent("checkpoint_update")[1]["reset"], ["other"])
         self.assertEqual(self.sent("stream_subscribe")[0]["stride"]["start"], 0)
 
-        # The next attempt continues there, and what it changes is not kept if it leaves the loop
-        # with the item.
-        self.said.clear()
+        # The next attempt continues there, and its changes are rolled back if it leaves the loop
+        # during an item.
+        self.received.clear()
         self.context.channel.on_notification = None
         with cf.suspense():
             for _ in self.read(cf.Stream("R:2_0"), [3, 4]):
@@ -298,23 +294,23 @@ class StreamTest(EngineTest):
         total.set(7)
         self.assertEqual(saved(), [{"total": 7}])
 
-        # What flush sends is sent without the place. A second loop has a place of its own.
-        self.said.clear()
+        # flush() does not send the cursor. A second loop has its own cursor.
+        self.received.clear()
         with cf.suspense():
             for _ in self.read(cf.Stream("R:2_0"), [0], number=1):
                 total.set(8)
                 cf.flush()
                 total.set(9)
-        self.assertEqual(saved(), [{"total": 8}, {"total": 9, place + "#1": 1}])
+        self.assertEqual(saved(), [{"total": 8}, {"total": 9, cursor + "#1": 1}])
 
-    def test_a_loop_releases_the_process(self):
+    def test_loop_releases_the_process(self):
         class Gone(BaseException):
             pass
 
         def gone(*args):
             raise Gone
 
-        self.answers["select"] = lambda params: None
+        self.handlers["select"] = lambda params: None
         self.context.suspend, asked = gone, []
         with cf.suspense(2), self.assertRaises(Gone):
             next(iter(cf.Stream("R:2_0", 4, None, 2)))
@@ -332,7 +328,7 @@ class StreamTest(EngineTest):
         )
         self.assertEqual(len(self.sent("stream_unsubscribe")), 2)
 
-    def test_ends(self):
+    def test_close_reasons(self):
         failure = {"type": "builtins.ValueError", "message": "no more", "frames": []}
         for number, (reason, error, kind) in enumerate([
             ("errored", failure, ValueError), ("cancelled", None, cf.ExecutionCancelled), ("abandoned", None, cf.ExecutionAbandoned),
@@ -349,7 +345,7 @@ class StreamTest(EngineTest):
 
 class LocalTest(unittest.TestCase):
     def test_without_a_mesh(self):
-        """Each reader gets all items, which are made when they are first wanted."""
+        """Each reader gets all items, which are produced on demand."""
         made = []
 
         @cf.task
@@ -368,7 +364,7 @@ class LocalTest(unittest.TestCase):
         )
         self.assertEqual(made, [0, 1, 2, 3, 4])
 
-    def test_parts_of_parts(self):
+    def test_nested_slices(self):
         def stride(stream):
             return stream._start, stream._stop, stream._step
 
@@ -383,7 +379,7 @@ class LocalTest(unittest.TestCase):
             with self.assertRaises(ValueError):
                 wrong()
 
-    def test_an_error(self):
+    def test_error(self):
         @cf.task
         def fails():
             yield 1

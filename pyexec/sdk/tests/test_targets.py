@@ -34,7 +34,7 @@ class TargetTest(unittest.TestCase):
         self.assertEqual(later(3), 3)
         self.assertEqual((add.__name__, add.__doc__, add.module), ("add", "Adds.", __name__))
 
-    def test_what_belongs_to_a_run_needs_one(self):
+    def test_handles_and_assets_require_a_run(self):
         for call in [
             lambda: cf.Execution("x", "m", "t").result(),
             lambda: cf.Input("x").poll(),
@@ -103,7 +103,7 @@ class TargetTest(unittest.TestCase):
             },
         )
 
-    def test_in_a_running_loop_the_coroutine_is_handed_on(self):
+    def test_call_in_a_running_loop_returns_a_coroutine(self):
         async def main():
             return await later(4)
 
@@ -120,7 +120,7 @@ class TargetTest(unittest.TestCase):
             cf.task()("name")
 
     def test_all_kinds_of_parameters(self):
-        """What arrives is what a plain call gives."""
+        """Packing and unpacking yields the same arguments as a plain call."""
 
         def every(a, b=2, /, c=3, *rest, d, e=5, **others):
             return a, b, c, rest, d, e, others
@@ -197,7 +197,7 @@ class Declined(LookupError):
 
 
 class ErrorTest(unittest.TestCase):
-    def test_rebuilt_errors_are_both(self):
+    def test_rebuilt_errors_have_both_classes(self):
         exc = _failures.rebuild("builtins.ZeroDivisionError", "no")
         self.assertIsInstance(exc, cf.ExecutionError)
         self.assertIsInstance(exc, ZeroDivisionError)
@@ -209,7 +209,7 @@ class ErrorTest(unittest.TestCase):
         self.assertIs(type(exc), type(_failures.rebuild("builtins.ZeroDivisionError", "again")))
         self.assertEqual(str(_failures.rebuild("builtins.KeyError", "k")), "k")
 
-    def test_plain_where_it_cannot_be_rebuilt(self):
+    def test_unknown_class_becomes_execution_error(self):
         for name in [
             "no.such.Module",
             "builtins.Exception",
@@ -223,7 +223,7 @@ class ErrorTest(unittest.TestCase):
             self.assertEqual((str(exc), _errors.type_name(exc)), ("text", name))
 
     def test_exceptions_keep_their_class_and_contents(self):
-        """Whatever arguments their __init__ wants, which is not called again."""
+        """This works for any __init__ signature, because __init__ is not called again."""
         decline = Declined("k7", reason="late")
         decline.lock = threading.Lock()
         for exc, contents in [
@@ -249,7 +249,7 @@ class ErrorTest(unittest.TestCase):
         ]:
             with self.subTest(type(exc).__name__):
                 sent = json.loads(json.dumps(_traceback.describe(exc, None)))
-                # A second time for one that continues to the caller of its caller.
+                # The second round simulates propagation to the caller's caller.
                 for _ in range(2):
                     got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
                     self.assertIsInstance(got, type(exc))
@@ -258,12 +258,12 @@ class ErrorTest(unittest.TestCase):
                     self.assertEqual({name: getattr(got, name) for name in contents}, contents)
                     sent = _traceback.describe(got, None)
                 self.assertLess(len(sent["exact"]), 16384)
-                # Other adapters send no more.
+                # Other adapters send only the type and the message.
                 foreign = _failures.rebuild(sent["type"], sent["message"])
                 self.assertIsInstance(foreign, type(exc))
                 self.assertEqual(str(foreign), str(exc))
 
-    @unittest.skipIf(sys.version_info < (3, 11), "there are no groups of exceptions")
+    @unittest.skipIf(sys.version_info < (3, 11), "needs ExceptionGroup")
     def test_groups(self):
         group = ExceptionGroup("several", [Declined("k7", reason="late"), OSError(2, "no")])  # noqa: F821
         sent = _traceback.describe(group, None)
@@ -304,9 +304,7 @@ class ErrorTest(unittest.TestCase):
         )
 
     def test_classes_that_cannot_be_imported(self):
-        """They are caught by the classes from which they are derived, over any number of
-        executions.
-        """
+        """They can be caught by their base classes, across any number of executions."""
 
         class Late(Declined):
             pass
@@ -359,7 +357,7 @@ class ErrorTest(unittest.TestCase):
         self.assertLess(text.index("in second"), text.index("in first"))
         self.assertIn("in first", "".join(traceback.format_exception(exc)))
 
-    def test_own_names(self):
+    def test_execution_error_subclasses(self):
         class Local(cf.ExecutionError):
             pass
 
@@ -368,8 +366,8 @@ class ErrorTest(unittest.TestCase):
 
 
 class ImportTest(unittest.TestCase):
-    def test_the_package_is_light(self):
-        """What executors import must not bring the slow modules in, nor start threads."""
+    def test_package_avoids_slow_imports(self):
+        """An executor's imports must not load slow modules or start threads."""
         code = (
             "import sys, coflux, coflux._runtime._execute\n"
             "heavy = {'re', 'typing', 'inspect', 'dataclasses', 'threading', 'functools', 'enum', 'datetime', 'asyncio', 'json'}\n"

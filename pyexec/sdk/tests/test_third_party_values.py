@@ -1,4 +1,4 @@
-"""Values of packages that may be installed; where they are not, nothing of theirs can be passed."""
+"""Values from optional third-party packages. Tests are skipped if a package is missing."""
 
 import datetime
 import decimal
@@ -65,13 +65,13 @@ if pydantic is not None:
 
 
 class ThirdPartyValuesTest(unittest.TestCase):
-    def both(self, value, keyed=False):
+    def round_trip(self, value, keyed=False):
         with tempfile.TemporaryDirectory() as directory:
             wire = _codec.serialize(value, directory, keyed=keyed)
             return wire["references"], _codec.deserialize(wire)
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
-    def test_models_arrive_as_they_are(self):
+    def test_models_round_trip(self):
         job = Job(cents=5, lines=[Gift(count=1, text="x")], hidden=3, theName=4)
         job._private = 7
         for value in (
@@ -84,16 +84,16 @@ class ThirdPartyValuesTest(unittest.TestCase):
         ):
             for keyed in (False, True):
                 with self.subTest(value=value, keyed=keyed):
-                    got = self.both(value, keyed)[1]
+                    got = self.round_trip(value, keyed)[1]
                     self.assertEqual((got, type(got), repr(got)), (value, type(value), repr(value)))
-        got = self.both(job)[1]
+        got = self.round_trip(job)[1]
         self.assertEqual(
             (got.password.get_secret_value(), got._private, got.model_fields_set),
             ("s3cret", 7, job.model_fields_set),
         )
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
-    def test_people_read_models_as_json(self):
+    def test_models_are_displayed_as_json(self):
         wire = _codec.serialize(Order(lines=[Order.Line(count=2)]), "")
         self.assertEqual(
             wire["value"],
@@ -102,8 +102,8 @@ class ThirdPartyValuesTest(unittest.TestCase):
         self.assertIn("*****", str(_codec.serialize(Job(), "")["value"]))
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
-    def test_keys_of_models(self):
-        """Equal models have equal keys in every process, and others have others."""
+    def test_model_keys(self):
+        """Equal models have equal keys in every process, and different models do not."""
         code = (
             f"import {__name__} as t; from coflux._serialization import _codec; import tempfile; d = tempfile.mkdtemp();"
             "print([_codec.serialize(v, d, keyed=True).get('key') for v in"
@@ -135,8 +135,8 @@ class ThirdPartyValuesTest(unittest.TestCase):
         )
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
-    def test_decimals_of_models(self):
-        """Pydantic decides what a model takes. Only the numbers that become a Decimal are named."""
+    def test_model_decimal_fields(self):
+        """Pydantic validates models, so the schema lists only the Decimal fields."""
 
         class Price(pydantic.BaseModel):
             amount: decimal.Decimal
@@ -171,7 +171,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
             index=days,
         )
         table.attrs["source"] = "x"
-        references, got = self.both({"table": table})
+        references, got = self.round_trip({"table": table})
         got = got["table"]
         pandas.testing.assert_frame_equal(got, table)
         self.assertEqual(
@@ -182,7 +182,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
         self.assertEqual((references[0][1], references[0][4]), ("pickle", {"type": "DataFrame"}))
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
-    def test_keys_of_dataframes(self):
+    def test_dataframe_keys(self):
         """A DataFrame keeps its key after a round trip."""
         table = pandas.DataFrame({"a": [3, 1, 2], "b": ["x", None, "z"], "c": [[1], "x", 2.5]})
         for value in (
@@ -204,7 +204,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
         pandas is None or importlib.util.find_spec("pyarrow") is None,
         "pandas or pyarrow is not installed",
     )
-    def test_parquet_of_other_adapters(self):
+    def test_parquet_from_other_adapters(self):
         table = pandas.DataFrame({"a": [1, 2]})
         with tempfile.TemporaryDirectory() as directory:
             table.to_parquet(os.path.join(directory, "x"))
@@ -215,6 +215,6 @@ class ThirdPartyValuesTest(unittest.TestCase):
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_numpy(self):
         array = numpy.arange(6).reshape(2, 3)
-        references, got = self.both(array)
+        references, got = self.round_trip(array)
         self.assertTrue((got == array).all())
         self.assertEqual(references[0][1], "pickle")

@@ -1,4 +1,4 @@
-"""The number of threads with which libraries compute."""
+"""Thread limits for numeric libraries."""
 
 import ctypes
 import os
@@ -26,7 +26,7 @@ print(openmp.omp_get_max_threads())
 
 
 class ThreadLimitsTest(unittest.TestCase):
-    def test_libraries_whose_files_are_gone(self):
+    def test_libraries_whose_files_were_removed(self):
         try:
             ctypes.CDLL("libgomp.so.1")
         except OSError:

@@ -19,7 +19,7 @@ def declared(on: Any, fn: Any, **options: Any) -> Any:
     return workflow(on=on, **options)(fn).definition["trigger"]
 
 
-class Declaring(unittest.TestCase):
+class DeclarationTest(unittest.TestCase):
     def test_files(self) -> None:
         def by_path(path: Path) -> None: ...
         def by_copy(files: list[File]) -> None: ...
@@ -64,7 +64,7 @@ class Declaring(unittest.TestCase):
         self.assertNotIn("schedule", definition)
         self.assertEqual(declared(source, takes_one), plain)
 
-    def test_names_of_workflows(self) -> None:
+    def test_workflow_names(self) -> None:
         def after() -> None: ...
 
         found = declared(finished("a.b.load", "a.b/other", "near"), after)
@@ -77,21 +77,21 @@ class Declaring(unittest.TestCase):
             },
         )
 
-    def test_mistakes_get_a_sentence(self) -> None:
+    def test_invalid_arguments_have_helpful_errors(self) -> None:
         def one(thing: Any) -> None: ...
         def two(thing: Any, other: Any) -> None: ...
         def cursor(last: int = 0) -> None: ...
 
-        for mistake, sentence in [
+        for mistake, pattern in [
             (lambda: new_files("inbox/*.csv"), r"Path\(__file__\).parent / 'inbox/\*.csv'"),
             (lambda: new_files("/a", exclude=["done", 7]), "a list of patterns"),
             (lambda: new_files("/a", identity="hash"), "'path' or 'content'"),
-            (lambda: new_files("/a", name=""), "name of a trigger"),
+            (lambda: new_files("/a", name=""), "trigger's name"),
             (lambda: new_files("/a", expect=8), "cron expression"),
-            (lambda: declared(new_files("/a"), one, timezone="Europe/Berlin"), "give schedule="),
+            (lambda: declared(new_files("/a"), one, timezone="Europe/Berlin"), "pass schedule="),
             (lambda: trigger(remember="1d")(one), "without a parameter"),
             (lambda: new_files("/a", every=0.1), "at least a second"),
-            (lambda: new_files("/a", batch="all"), "batch is True"),
+            (lambda: new_files("/a", batch="all"), "batch must be True"),
             (lambda: declared(new_files("/a"), two), "other needs a default"),
             (lambda: declared(finished("a.b", result=False), one), "thing needs a default"),
             (lambda: declared(finished("one"), one), "itself forever"),
@@ -102,12 +102,12 @@ class Declaring(unittest.TestCase):
             (lambda: trigger(cursor), r"state.get\('last'\)"),
             (lambda: trigger("1m"), "every='1m'"),
         ]:
-            with self.subTest(sentence), self.assertRaisesRegex((TypeError, ValueError), sentence):
+            with self.subTest(pattern), self.assertRaisesRegex((TypeError, ValueError), pattern):
                 mistake()
 
 
-class Node:
-    """Stands for the context of a poll, and keeps the state as a node does."""
+class FakeNode:
+    """A fake poll context that stores the state as a node does."""
 
     def __init__(self, directory: str, fn: Any, **options: Any) -> None:
         self.directory = directory
@@ -143,12 +143,12 @@ def takes_one(thing: Any) -> None: ...
 
 
 class PollTest(unittest.TestCase):
-    def node(self, fn: Any, **options: Any) -> Node:
+    def node(self, fn: Any, **options: Any) -> FakeNode:
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
-        return Node(directory.name, fn, **options)
+        return FakeNode(directory.name, fn, **options)
 
-    def test_state_keeps_its_types_and_changes_inside(self) -> None:
+    def test_state_keeps_its_types_and_nested_changes(self) -> None:
         async def days(state: dict[str, Any]) -> Any:
             seen = state.setdefault("seen", [datetime.date(2026, 1, 1)])
             for _ in range(3):
@@ -158,7 +158,7 @@ class PollTest(unittest.TestCase):
         node = self.node(days, batch=2)
         self.assertEqual([node.poll(), node.poll()], [[[2, 3], [4]], [[5, 6], [7]]])
 
-    def test_without_state_new_is_what_was_not_there_before(self) -> None:
+    def test_stateless_trigger_compares_with_the_previous_poll(self) -> None:
         answers = iter([["a", {"x": 1, "y": {2, 3}}, "a"], [{"y": {3, 2}, "x": 1}, "b"], ["a"]])
 
         def there() -> Any:
@@ -169,19 +169,22 @@ class PollTest(unittest.TestCase):
             [node.poll(), node.poll(), node.poll()], [["a", {"x": 1, "y": {2, 3}}], ["b"], ["a"]]
         )
 
-    def test_remember_bridges_an_empty_answer(self) -> None:
+    def test_remember_survives_an_empty_poll(self) -> None:
         answers = iter([["a"], [], ["a", "b"], [], [], ["a"]])
         node = self.node(lambda: next(answers), remember="1h")
         self.assertEqual([node.poll() for _ in range(4)], [["a"], [], ["b"], []])
         with mock.patch("time.time_ns", return_value=time.time_ns() + 2 * 3600 * 10**9):
             self.assertEqual([node.poll(), node.poll()], [[], ["a"]])
 
-    def test_what_is_no_list_is_refused(self) -> None:
+    def test_non_list_result_is_rejected(self) -> None:
         for value in ("text", {"id": 1}, 7):
-            with self.subTest(value), self.assertRaisesRegex(TypeError, r"write \[event\] for one"):
+            with (
+                self.subTest(value),
+                self.assertRaisesRegex(TypeError, r"use \[event\] for a single one"),
+            ):
                 self.node(lambda state, value=value: value).poll()
 
-    def test_a_state_that_stays_is_mentioned(self) -> None:
+    def test_unchanged_state_logs_a_warning(self) -> None:
         node = self.node(lambda state: [1])
         self.assertEqual(node.poll(), [1])
-        self.assertIn("left its state as it was", node.warnings[0])
+        self.assertIn("did not change its state", node.warnings[0])

@@ -85,10 +85,10 @@ def book(
 
 
 @unittest.skipUnless(importlib.util.find_spec("openpyxl"), "needs openpyxl")
-class Workbooks(test_sheets.Case):
+class WorkbookTest(test_sheets.RowsTestCase):
     name = "sales.xlsx"
 
-    def test_values_are_those_of_openpyxl(self) -> None:
+    def test_values_match_openpyxl(self) -> None:
         openpyxl: Any = importlib.import_module("openpyxl")
         values = [
             2,
@@ -126,7 +126,9 @@ class Workbooks(test_sheets.Case):
         )
         self.assertEqual(self.values(content, sheet="february"), [("February", 1)])
         self.assertEqual(self.values(content, sheet="old"), [("old", 1)])
-        self.refuses(content, 'no sheet "March", only "January" and "February"', sheet="March")
+        self.assert_rejected(
+            content, 'no sheet "March", only "January" and "February"', sheet="March"
+        )
         self.assertEqual(
             self.values(
                 book({"old": HEADINGS + row(2, "old", 1), "new": HEADINGS + row(2, "new", 2)})
@@ -134,8 +136,8 @@ class Workbooks(test_sheets.Case):
             [("new", 2)],
         )
         content = book({"old": HEADINGS + row(2, "a", 1), "Notes": row(1, "name")})
-        self.refuses(content, 'only on the hidden sheet "old"')
-        self.refuses(
+        self.assert_rejected(content, 'only on the hidden sheet "old"')
+        self.assert_rejected(
             content, r'\(sheet "Notes"\) has no column with the heading amount', sheet="Notes"
         )
         self.assertEqual(self.values(content, hidden=True), [("a", 1)])
@@ -151,14 +153,14 @@ class Workbooks(test_sheets.Case):
         self.assertEqual(self.values(content, hidden=False), [("a", 1)])
 
     def test_formulas_and_errors(self) -> None:
-        for cell, sentence in [
+        for cell, pattern in [
             ("><f>2*3</f><v/>", "formula without"),
             ('t="str"><f>A1</f>', "formula without"),
             ('t="e"><f>NA()</f><v>#N/A</v>', 'error "#N/A"'),
         ]:
-            self.refuses(
+            self.assert_rejected(
                 book(HEADINGS + row(7, None, cell)),
-                f"Row 7 of sales.xlsx has .*{sentence}.* in the column amount",
+                f"Row 7 of sales.xlsx has .*{pattern}.* in the column amount",
             )
             self.assertEqual(
                 self.values(
@@ -177,10 +179,12 @@ class Workbooks(test_sheets.Case):
             ),
             [(None, 6), ("#N/A", 1)],
         )
-        self.refuses(book(row(1, "name", "><f>Z1</f>")), "heading amount, and row 1 has a formula")
+        self.assert_rejected(
+            book(row(1, "name", "><f>Z1</f>")), "heading amount, and row 1 has a formula"
+        )
         zero = HEADINGS + row(2, "a", "><f>2*3</f><v>0</v>")
         self.assertEqual(self.values(book(zero)), [("a", 0)])
-        self.refuses(book(zero, extra='<calcPr fullCalcOnLoad="1"/>'), "formula without")
+        self.assert_rejected(book(zero, extra='<calcPr fullCalcOnLoad="1"/>'), "formula without")
         partly = book(
             zero + row(3, "b", "><f>2*3</f><v>6</v>"), extra='<calcPr fullCalcOnLoad="1"/>'
         )
@@ -245,13 +249,13 @@ class Workbooks(test_sheets.Case):
             self.values(book(HEADINGS + row(2, "a", 1.234)), types={"amount": Decimal}),
             [("a", Decimal("1.234"))],
         )
-        self.refuses(
+        self.assert_rejected(
             book(HEADINGS + row(2, "a", 1.5) + row(3, "b", "1.200")),
             "Row 3 .* can mean",
             types={"amount": float},
         )
 
-    def test_memory_follows_the_content(self) -> None:
+    def test_memory_is_proportional_to_the_content(self) -> None:
         far = HEADINGS + row(2, "a", 1) + '<row r="1048576"><c r="XFD1048576" s="1"/></row>'
         contents = [
             book(far),
@@ -265,13 +269,13 @@ class Workbooks(test_sheets.Case):
             self.assertEqual(self.values(content), [("a", 1)])
         self.assertLess(tracemalloc.get_traced_memory()[1], 2 << 20)
 
-    def test_the_limit_on_the_unpacked_size(self) -> None:
+    def test_limit_on_the_unpacked_size(self) -> None:
         for part in (b"xl/Sheet1.xml", b"xl/sharedStrings.xml", b"xl/workbook.xml"):
             content = bytearray(book(HEADINGS))
             # Its size in the directory.
             struct.pack_into("<I", content, content.rindex(part) - 22, 300 << 20)
-            self.refuses(bytes(content), "unpacks to 300 MiB, and the limit is 256 MiB")
-        self.refuses(
+            self.assert_rejected(bytes(content), "unpacks to 300 MiB, and the limit is 256 MiB")
+        self.assert_rejected(
             book(
                 row(1, 't="s"><v>0</v>'),
                 strings="<si><t>&a;</t></si>",
@@ -282,10 +286,10 @@ class Workbooks(test_sheets.Case):
         )
 
     def test_other_archives(self) -> None:
-        self.refuses(book(HEADINGS)[:-30], "damaged or incomplete")
-        self.refuses(archive({"content.xml": ""}), "OpenDocument")
-        self.refuses(archive({"sales.csv": ""}), "a ZIP archive")
-        self.refuses(
+        self.assert_rejected(book(HEADINGS)[:-30], "damaged or incomplete")
+        self.assert_rejected(archive({"content.xml": ""}), "OpenDocument")
+        self.assert_rejected(archive({"sales.csv": ""}), "a ZIP archive")
+        self.assert_rejected(
             archive(
                 {
                     "_rels/.rels": '<a><Relationship Type="/officeDocument" Target="xl/workbook.bin"/></a>',

@@ -1,4 +1,4 @@
-"""What modules write when a node imports them only to know them."""
+"""Files that modules write while a node imports them for discovery."""
 
 import inspect
 import io
@@ -19,34 +19,34 @@ class WriteGuardTest(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.path = pathlib.Path(folder.name, "result.csv")
         self.path.write_text("yesterday")
-        self.drafts = WriteGuard()
-        self.addCleanup(lambda: self.drafts.end())
+        self.guard = WriteGuard()
+        self.addCleanup(lambda: self.guard.end())
 
-    def test_a_file_that_stays_open_keeps_its_content(self):
+    def test_file_that_stays_open_keeps_its_content(self):
         for mode in ("w", "w+", "wb", "bw+"):
             out = open(self.path, mode)
             out.write(b"x" if "b" in mode else "x")
             out.flush()
             self.assertEqual(
-                (out.name, [*self.drafts.written.values()]), (self.path, [str(self.path)])
+                (out.name, [*self.guard.written.values()]), (self.path, [str(self.path)])
             )
-            self.drafts.end()
+            self.guard.end()
             out.close()
             self.assertEqual(self.path.read_text(), "yesterday", mode)
-            self.drafts = WriteGuard()
+            self.guard = WriteGuard()
 
-    def test_a_file_that_is_mapped_keeps_its_content(self):
+    def test_file_that_is_mapped_keeps_its_content(self):
         with open(self.path, "wb+") as out:
             out.write(b"new")
             out.flush()
             memory = mmap.mmap(out.fileno(), 0)
         self.assertEqual(
-            (self.path.read_text(), [*self.drafts.written.values()]),
+            (self.path.read_text(), [*self.guard.written.values()]),
             ("yesterday", [str(self.path)]),
         )
         memory.close()
 
-    def test_a_file_that_is_closed_has_what_was_written(self):
+    def test_closed_file_has_the_new_content(self):
         with open(self.path, "w", encoding="latin-1", newline="\r\n") as out:
             out.write("ä\n")
         self.assertEqual(self.path.read_bytes(), b"\xe4\r\n")
@@ -62,23 +62,23 @@ class WriteGuardTest(unittest.TestCase):
             out.seek(0)
             self.assertEqual(out.read(), "again")
         self.path.write_text("")
-        self.assertEqual((self.path.read_text(), self.drafts.written), ("", {}))
+        self.assertEqual((self.path.read_text(), self.guard.written), ("", {}))
 
-    def test_everything_else_is_opened_as_always(self):
+    def test_other_files_are_opened_normally(self):
         other = self.path.with_name("new")
         with open(other, "w") as new, open(self.path, "a") as more, open(os.devnull, "w") as null:
             self.assertTrue(other.exists())
             more.write(", today")
             null.write("x")
         self.assertEqual(
-            (self.path.read_text(), self.drafts.written, new.closed), ("yesterday, today", {}, True)
+            (self.path.read_text(), self.guard.written, new.closed), ("yesterday, today", {}, True)
         )
         for wrong in ({"mode": "wx"}, {"mode": "wb", "encoding": "utf-8"}):
             with self.assertRaises(ValueError):
                 open(self.path, **wrong)
         kept = open
         self.assertEqual((kept.__name__, str(inspect.signature(kept))[:6]), ("open", "(file,"))
-        self.drafts.end()
+        self.guard.end()
         with kept(self.path, "w"):
             self.assertEqual(self.path.read_text(), "")
         self.assertIs(pickle.loads(pickle.dumps(kept)), io.open)

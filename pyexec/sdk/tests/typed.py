@@ -1,4 +1,4 @@
-"""How users' code is seen by a type checker. Not run: mypy reads it."""
+"""Checks the types of the public API. This file is not run; mypy checks it."""
 
 import asyncio
 from collections.abc import Iterator

@@ -28,17 +28,17 @@ class Client:
         client = coflux.Client("any-node")
         value = client.submit("shop.flows/ship", 7, who="Joe").result()
 
-    Arguments that are None are taken from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and
+    Arguments that are None are read from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and
     COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as the command line does. A
     client is thread-safe.
 
-    A client and the mesh trust each other, because both unpickle the values that they get. A token
-    also identifies its mesh, so it is sent to no other server. To send objects that are more than
-    JSON it needs the role `worker`.
+    A client and the mesh trust each other, because both unpickle the values that they receive. A
+    token also identifies its mesh, so it is sent to no other server. Sending objects that JSON
+    cannot represent requires the `worker` role.
 
-    address: one node or several, each as NAME, NAME:PORT or http://NAME:PORT. By default,
+    address: one or more nodes, each as NAME, NAME:PORT or http://NAME:PORT. By default,
         localhost:7777. The client discovers the other nodes of the mesh, and fails over to them.
-    workspace: the name of the workspace. The first submission creates it if there is none.
+    workspace: the name of the workspace. The first submission creates it if necessary.
     project: the id of the project.
     token: the authentication token.
     patience: the timeout, in seconds, for reaching a node or a mesh with a majority.
@@ -99,7 +99,7 @@ class Client:
         self._key: str | None = None
         self._priority: int | None = None
         self._labels: dict[str, str] = {}
-        self._watch = RunPoller(self)
+        self._poller = RunPoller(self)
 
     @overload
     def submit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
@@ -109,38 +109,38 @@ class Client:
     def submit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
         """Starts a workflow and returns its run.
 
-        The arguments arrive as they do in a call between tasks. For a parameter that is annotated
-        with File, give the path of a file on this machine.
+        Arguments are passed as in a call between tasks. For a parameter annotated with File, pass
+        the path of a local file.
 
-        It returns once a majority of the mesh has the run. The workflow starts once, however often
-        the request has to be sent. It raises LookupError if the workflow is not registered,
+        It returns once a majority of the mesh has stored the run. The workflow starts only once,
+        even if the request is retried. It raises LookupError if the workflow is not registered,
         TypeError if the arguments do not match or cannot be sent, and ConnectionError if no node
-        answers.
+        responds.
 
-        workflow: "module/name", or the workflow itself where it can be imported. One with other
-            options, ship.with_retries(3), is run with these. If it has *args, its name alone does
-            not show where they begin: give the workflow or a stub().
+        workflow: "module/name", or the workflow itself if it can be imported. Overridden options,
+            as in ship.with_retries(3), apply to the run. If the workflow takes *args, pass the
+            workflow or a stub(), because a name does not show where *args begins.
         """
         options: dict[str, object] = {}
         if isinstance(workflow, Target):
             module, name, options = workflow.module, workflow.name, _options(workflow)
             if module == "__main__":
                 raise ValueError(
-                    f"{name} is defined in this program, where no node finds it: put it into a"
+                    f"{name} is defined in this program, where nodes cannot find it: move it to a"
                     " module that nodes serve"
                 )
             args, kwargs = tuple(workflow.parameters.pack(name, args, kwargs)), {}
         elif isinstance(workflow, str) and "/" in workflow:
             module, _, name = workflow.rpartition("/")
         else:
-            raise ValueError(f'{workflow!r} does not name a workflow: write "module/name"')
+            raise ValueError(f'{workflow!r} is not a valid workflow name: use "module/name"')
         if self._priority is not None:
             options["priority"] = self._priority
         if self._labels:
             options["labels"] = self._labels
         source = f"{name}() was given"
         workspace = self._find_workspace(create=True)
-        if any(map(_values.names_path, (*args, *kwargs.values()))):
+        if any(map(_values.may_be_path, (*args, *kwargs.values()))):
             schemas = self._schemas(workspace, module, name)
             args = (*map(_values.with_files, args, schemas.values()), *args[len(schemas) :])
             kwargs = {
@@ -180,7 +180,7 @@ class Client:
 
         All submissions with that key within 24 hours share one run, even across processes.
 
-        key: any string, for example the day for which a report is made.
+        key: any string, for example the date of a report.
         """
         client = copy.copy(self)
         client._key = key
@@ -200,7 +200,7 @@ class Client:
         """Returns a client that labels the runs it submits:
         `client.with_labels(customer=4711).submit(ship, 7)`.
 
-        labels: a name and a value each, as for label().
+        labels: names and values, as for label().
         """
         client = copy.copy(self)
         client._labels = {
@@ -261,7 +261,8 @@ class Client:
             kind: type[Exception] = RuntimeError
             if refusal.code == "no_quorum":
                 raise ConnectionError(
-                    f"{refusal.message}: a majority must be up; 'coflux nodes' shows who is missing"
+                    f"{refusal.message}: a majority must be up; 'coflux nodes' shows which nodes"
+                    " are missing"
                 ) from refusal
             if refusal.code == "not_found":
                 kind = LookupError
@@ -363,8 +364,8 @@ def _settings() -> dict[str, Any]:
             import tomllib  # type: ignore[import-not-found,unused-ignore]
         except ImportError:
             warnings.warn(
-                f"{path} is not read: that needs Python 3.11. Use COFLUX_HOST and the other"
-                " variables",
+                f"{path} is ignored because reading it requires Python 3.11. Use COFLUX_HOST and"
+                " the other environment variables",
                 stacklevel=3,
             )
         else:
@@ -373,7 +374,7 @@ def _settings() -> dict[str, Any]:
             for name in settings:
                 if name.lower() not in _SETTINGS:
                     raise ValueError(
-                        f"{path} has the unknown key {name!r}: the keys are"
+                        f"{path} has an unknown key {name!r}: valid keys are"
                         f" {', '.join(_SETTINGS[:9])}"
                     )
             settings = {name.lower(): value for name, value in settings.items()}

@@ -19,7 +19,7 @@ Response = tuple[int, Message, bytes]  # status, headers, body
 CHECKS_HEADER = "Coflux-Checks-Fields"
 UNSUPPORTED_HEADER = "Coflux-Unsupported-Fields"
 
-# How often a request is sent to a load balancer until it picks a node that checks requests.
+# How many times a request is sent to a load balancer until it picks a node that checks requests.
 MAX_ATTEMPTS = 16
 
 
@@ -34,13 +34,11 @@ class Unsupported(Exception):
         names = ", ".join(name.removeprefix("?").removesuffix(".*") for name in self.fields)
         message = f"the node at {node} runs an older version that does not support {names}"
         if undecided:
-            message += "; an earlier attempt got no answer and may have been executed"
+            message += "; an earlier attempt got no response and may have been executed"
         return {
             "error": "upgrade_needed",
             "message": message,
-            "hint": (
-                "upgrade that node, use a node that is already upgraded, or leave the option out"
-            ),
+            "hint": ("upgrade that node, use a node that is already upgraded, or omit the option"),
             "details": {"unsupportedFields": ",".join(self.fields)},
         }
 
@@ -93,7 +91,7 @@ def send(
     """
     if not fields:
         return request(API_VERSION)
-    below_api = path.startswith("/api/")
+    is_api_route = path.startswith("/api/")
     balanced = False  # the URL also leads to a node that checks requests
     for _ in range(MAX_ATTEMPTS):
         response = status, headers, _body = request(f"{API_VERSION}; requires={','.join(fields)}")
@@ -101,7 +99,7 @@ def send(
             raise Unsupported(headers[UNSUPPORTED_HEADER].split(","))
         # A node that cannot check rejects the request if it is below /api/, and answers other
         # reads.
-        if headers[CHECKS_HEADER] or status != (409 if below_api else 200):
+        if headers[CHECKS_HEADER] or status != (409 if is_api_route else 200):
             return response
         if balanced:
             continue
@@ -118,5 +116,5 @@ def send(
         else:
             if missing := [name for name, route in fields.items() if route not in present]:
                 raise Unsupported(missing)
-            return request(API_VERSION) if below_api else response
+            return request(API_VERSION) if is_api_route else response
     raise Unsupported(fields)

@@ -131,10 +131,10 @@ def _context(verify: ssl.VerifyMode, mesh: bytes) -> ssl.SSLContext:
     """
     import ssl
 
-    made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    made.check_hostname = False
-    made.verify_mode = verify
+    tls_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls_context.check_hostname = False
+    tls_context.verify_mode = verify
     # ALPN selects the mesh's certificate instead of the operator's, and the CA that the token names
     # if there are several.
-    made.set_alpn_protocols(["coflux-client", f"coflux-mesh-{mesh.hex()}", "http/1.1"])
-    return made
+    tls_context.set_alpn_protocols(["coflux-client", f"coflux-mesh-{mesh.hex()}", "http/1.1"])
+    return tls_context

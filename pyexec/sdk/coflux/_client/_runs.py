@@ -46,13 +46,13 @@ class Run(concurrent.futures.Future[T]):
         self._decoding = threading.Lock()
         self._decoded: list[T] = []  # the value, once decoded
         self.set_running_or_notify_cancel()
-        client._watch.add(self)
+        client._poller.add(self)
 
     def result(self, timeout: float | None = None) -> T:
-        """Waits for the end, and returns what the workflow returned or raises what it raised.
+        """Waits for the run to finish, and returns the workflow's result or raises its exception.
 
-        timeout: how many seconds to wait; None means forever. Then it raises TimeoutError, and the
-            run continues.
+        timeout: how many seconds to wait; None means forever. On timeout, TimeoutError is raised
+            and the run continues.
         """
         outcome: Any = self._outcome(super().result, timeout)
         with self._decoding:
@@ -63,14 +63,14 @@ class Run(concurrent.futures.Future[T]):
         return self._decoded[0]
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
-        """Waits for the end, and returns the exception that the workflow raised, or None.
+        """Waits for the run to finish, and returns the workflow's exception, or None.
 
         timeout: as for result().
         """
         return self._outcome(super().exception, timeout)
 
     def _outcome(self, wait: Callable[[float | None], O], timeout: float | None) -> O:
-        self._client._watch.add(self)  # a forked process has no poller thread yet
+        self._client._poller.add(self)  # a forked process has no poller thread yet
         try:
             return wait(timeout)
         except concurrent.futures.TimeoutError:
@@ -103,16 +103,16 @@ class Run(concurrent.futures.Future[T]):
         return await asyncio.to_thread(self.result)  # the value may need downloading
 
     def add_done_callback(self, fn: Callable[[concurrent.futures.Future[T]], object]) -> None:
-        """Calls a function with the run when it has finished, in a thread of the client.
+        """Calls a function with the run when it has finished, in one of the client's threads.
 
         fn: the function.
         """
         if getattr(fn, "__module__", "") == "asyncio.tasks":
             # It would be called in the wrong thread, and asyncio.wait would never return.
             raise TypeError(
-                "asyncio.wait takes tasks: give it asyncio.ensure_future(run) for each run"
+                "asyncio.wait takes tasks: pass asyncio.ensure_future(run) for each run"
             )
-        self._client._watch.keep(self)
+        self._client._poller.keep(self)
         super().add_done_callback(fn)
 
     def cancel(self) -> bool:
@@ -145,7 +145,7 @@ class Run(concurrent.futures.Future[T]):
     def logs(self) -> list[str]:
         """Returns the lines that the run has printed and logged so far, oldest first.
 
-        Those of workflows that it called are not included.
+        Logs of the workflows that it called are not included.
         """
         lines: list[str] = []
         query = {"run": self.id}
@@ -168,15 +168,16 @@ class Run(concurrent.futures.Future[T]):
             query["after"] = page["cursor"]
 
     def costs(self, by: str = "task") -> list[_costs.Cost]:
-        """Returns the resource usage of the run's finished attempts, without workflows that it
-        called.
+        """Returns the resource usage of the run's finished attempts, excluding child runs.
 
         by: what to group by: "task" or "node".
         """
         return _cost_report.ask(self._client, by, runId=self.id)
 
     def __reduce__(self) -> tuple[object, ...]:
-        raise TypeError(f"{self!r} belongs to this process. Pass on its id, or its result()")
+        raise TypeError(
+            f"{self!r} cannot be sent to another process. Pass its id or its result() instead"
+        )
 
     def __repr__(self) -> str:
         return f"<Run {self.id}>"
@@ -235,7 +236,7 @@ class RunPoller:
                 self._poll(runs, blocking)
                 blocking = True
             except Aborted:
-                # The next poll returns at once, so frequent additions cannot starve results.
+                # The next poll returns immediately, so frequent additions cannot starve results.
                 blocking = False
             except ConnectionError as exc:
                 for run in runs:
@@ -249,13 +250,13 @@ class RunPoller:
         """Fetches the status of the runs. A blocking poll waits for the first outcome."""
         ids = list({run.id for run in runs})
         for first in range(0, len(ids), MAX_RUNS_PER_POLL):
-            some = ids[first : first + MAX_RUNS_PER_POLL]
+            chunk = ids[first : first + MAX_RUNS_PER_POLL]
             if blocking:
                 found = self._client._run_statuses(
-                    some, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
+                    chunk, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
                 )
             else:
-                found = self._client._run_statuses(some)
+                found = self._client._run_statuses(chunk)
             self._update(found, runs)
         self._client._mesh.discover_nodes()
 

@@ -103,7 +103,7 @@ def parse(address: str, secure: bool | None = None) -> Node:
         or " " in address
     ):
         raise ValueError(
-            f"{address!r} is not the address of a node: write http://NAME:PORT or NAME:PORT"
+            f"{address!r} is not a valid node address: use http://NAME:PORT or NAME:PORT"
         )
     path = parts.path.rstrip("/")
     return Node(scheme, host, port or (443 if scheme == "https" else 80 if path else 7777), path)
@@ -116,10 +116,10 @@ def proxy_for(scheme: str, host: str, proxies: Mapping[str, str]) -> str | None:
     without a dot and hosts in NO_PROXY bypass the proxy.
     """
     try:
-        inside = not ipaddress.ip_address(host.partition("%")[0]).is_global
+        is_private = not ipaddress.ip_address(host.partition("%")[0]).is_global
     except ValueError:
-        inside = "." not in host or host.endswith(".localhost")
-    if inside or urllib.request.proxy_bypass_environment(host, dict(proxies)):  # type: ignore[attr-defined]
+        is_private = "." not in host or host.endswith(".localhost")
+    if is_private or urllib.request.proxy_bypass_environment(host, dict(proxies)):  # type: ignore[attr-defined]
         return None
     return proxies.get(scheme) or proxies.get("all")
 
@@ -135,14 +135,14 @@ class Mesh:
         mesh: bytes = b"",
         others: Iterable[Node] = (),
     ) -> None:
-        self._given = list(nodes)
+        self._configured = list(nodes)
         self._mesh = mesh  # the CA fingerprint from the token
         self._contexts: dict[Node, ssl.SSLContext] = {}
         self._pinned: ssl.SSLContext | None = None  # valid for all nodes of the mesh
         self._headers = {"Accept": "application/json", **headers}
         self._retry_timeout = retry_timeout
         self._lock = threading.Lock()
-        self._nodes = [*self._given, *others]
+        self._nodes = [*self._configured, *others]
         self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
 
@@ -179,7 +179,7 @@ class Mesh:
             for node in list(self._nodes):
                 attempt = call or Call()
                 send = functools.partial(
-                    self._once, node, method, path, data, file, to, wait, attempt
+                    self._send_once, node, method, path, data, file, to, wait, attempt
                 )
                 probe = functools.partial(self._probe, node, attempt)
                 try:
@@ -199,7 +199,7 @@ class Mesh:
                     self._prefer(node)
                     return _json.loads(reply or b"null")
                 refusal = Refusal(status, _document(reply))
-                if status == 421 and node not in self._given:
+                if status == 421 and node not in self._configured:
                     # It rejects the host name that its peers advertise.
                     continue
                 if status not in FAILOVER_STATUSES:
@@ -215,19 +215,19 @@ class Mesh:
                     ""
                     if self._reached
                     else (
-                        ": is a node running there? COFLUX_HOST or the client's address names"
-                        " another"
+                        ": is a node running there? To use another node, set COFLUX_HOST or the"
+                        " client's address"
                     )
                 )
                 raise refusal or ConnectionError(
-                    f"no node of the mesh answers; tried {', '.join(failures)}{hint}"
+                    f"no node of the mesh responds; tried {', '.join(failures)}{hint}"
                 )
             time.sleep(pause)
             pause = min(2 * pause, 1.0)
 
     def discover_nodes(self) -> None:
         """Fetches the list of nodes, unless that was done recently."""
-        secure = any(node.scheme == "https" for node in self._given)
+        secure = any(node.scheme == "https" for node in self._configured)
         if (
             self._discovered_at
             and time.monotonic() - self._discovered_at < DISCOVERY_INTERVAL
@@ -246,7 +246,7 @@ class Mesh:
             if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
         ]
         with self._lock:
-            self._nodes = list(dict.fromkeys([self._nodes[0], *found, *self._given]))
+            self._nodes = list(dict.fromkeys([self._nodes[0], *found, *self._configured]))
 
     def _prefer(self, node: Node) -> None:
         if self._nodes[0] != node:
@@ -258,7 +258,7 @@ class Mesh:
         if node.scheme != "https" or not self._mesh:
             return None
         if node not in self._contexts:
-            if self._pinned is not None and node not in self._given:
+            if self._pinned is not None and node not in self._configured:
                 return self._pinned
 
             def connect(
@@ -267,16 +267,16 @@ class Mesh:
                 headers: dict[str, str] = {}
                 return *_connection(node, path, headers, context), headers
 
-            made, belongs = _credentials.context(self._mesh, connect)
-            self._contexts[node] = made
-            if belongs:
-                self._pinned = made
+            tls_context, is_mesh_node = _credentials.context(self._mesh, connect)
+            self._contexts[node] = tls_context
+            if is_mesh_node:
+                self._pinned = tls_context
         return self._contexts[node]
 
     def _probe(self, node: Node, call: Call, path: str, version: str) -> _compat.Response:
-        return self._once(node, "GET", path, None, "", "", 0, call, version)
+        return self._send_once(node, "GET", path, None, "", "", 0, call, version)
 
-    def _once(
+    def _send_once(
         self,
         node: Node,
         method: str,
@@ -330,26 +330,26 @@ def _connection(
             headers["Host"] = f"{node.host}:{node.port}"
             return kind("localhost", node.port, timeout=CONNECT_TIMEOUT), node.path + path
         return kind(node.host, node.port, timeout=CONNECT_TIMEOUT), node.path + path
-    through = urllib.parse.urlsplit(proxy if "://" in proxy else f"http://{proxy}")
-    allowed = {}
-    if through.username:
-        user = f"{urllib.parse.unquote(through.username)}:{urllib.parse.unquote(through.password or '')}"
-        allowed["Proxy-Authorization"] = f"Basic {base64.b64encode(user.encode()).decode()}"
-    connection = kind(through.hostname or "", through.port or 80, timeout=CONNECT_TIMEOUT)
+    proxy_url = urllib.parse.urlsplit(proxy if "://" in proxy else f"http://{proxy}")
+    proxy_headers = {}
+    if proxy_url.username:
+        user = f"{urllib.parse.unquote(proxy_url.username)}:{urllib.parse.unquote(proxy_url.password or '')}"
+        proxy_headers["Proxy-Authorization"] = f"Basic {base64.b64encode(user.encode()).decode()}"
+    connection = kind(proxy_url.hostname or "", proxy_url.port or 80, timeout=CONNECT_TIMEOUT)
     if node.scheme == "https":
-        connection.set_tunnel(node.host, node.port, allowed)
+        connection.set_tunnel(node.host, node.port, proxy_headers)
         return connection, node.path + path
-    headers.update(allowed, Host=f"{node.host}:{node.port}")
+    headers.update(proxy_headers, Host=f"{node.host}:{node.port}")
     return connection, f"{node}{path}"
 
 
 def _reason(exc: Exception) -> str:
     if isinstance(exc, TimeoutError):
-        return "no answer in time"
+        return "timed out"
     if hasattr(exc, "verify_message"):
         return (
-            "its certificate is neither that of the mesh which the token is for, nor one that this"
-            f" machine trusts: {exc.verify_message}"
+            "its certificate is neither issued by the token's mesh nor trusted by this machine:"
+            f" {exc.verify_message}"
         )
     return getattr(exc, "strerror", None) or str(exc) or type(exc).__name__
 
@@ -363,5 +363,5 @@ def _document(reply: bytes) -> dict[str, Any]:
     return (
         found
         if isinstance(found, dict)
-        else {"message": f"not an answer of a node: {reply[:200].decode(errors='replace')}"}
+        else {"message": f"not a response from a node: {reply[:200].decode(errors='replace')}"}
     )

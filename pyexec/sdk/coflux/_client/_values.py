@@ -56,8 +56,8 @@ def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
             elif str(parts[0]).startswith("local:"):
                 instead = "the bytes of its files" if kind == "asset" else "its result()"
                 raise TypeError(
-                    f"{source} something that exists in this process alone, the {kind} {parts[0]}:"
-                    f" pass {instead}"
+                    f"{source} the {kind} {parts[0]}, which exists only in this process: pass"
+                    f" {instead} instead"
                 )
             references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
         document["references"] = references
@@ -74,7 +74,7 @@ def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
     )
 
 
-def names_path(value: object) -> bool:
+def may_be_path(value: object) -> bool:
     """Reports whether an argument may be a path or a list of paths."""
     first = value[0] if isinstance(value, (list, tuple)) and value else value
     return (

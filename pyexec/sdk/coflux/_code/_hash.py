@@ -75,7 +75,7 @@ class _Hasher:
             self.visit((value.func, value.args, value.keywords))
         elif not isinstance(value, ModuleType):
             self.visit(type(value))
-            if _is_users(_file_of(type(value))):
+            if _is_user_code(_file_of(type(value))):
                 self.visit(getattr(value, "__dict__", None))
 
     def _collection(self, value: Any) -> None:
@@ -97,7 +97,7 @@ class _Hasher:
                 enclosed.append(cell.cell_contents)
             except ValueError:
                 pass  # the cell is still empty
-        if not _is_users(code.co_filename):
+        if not _is_user_code(code.co_filename):
             self.lines.append(stable_name(fn.__module__, fn.__qualname__))
             for value in enclosed:
                 if callable(value):  # such as the user's function under contextlib.contextmanager
@@ -118,7 +118,7 @@ class _Hasher:
         if not isinstance(value, ModuleType):
             self.visit(value)
         elif (
-            _is_users(getattr(value, "__file__", None) or "")
+            _is_user_code(getattr(value, "__file__", None) or "")
             and (value.__name__, frozenset(names)) not in self._seen
         ):
             self._seen[value.__name__, frozenset(names)] = None
@@ -127,7 +127,7 @@ class _Hasher:
 
     def _class(self, cls: type) -> None:
         self.lines.append(stable_name(cls.__module__, cls.__qualname__))
-        if not _is_users(_file_of(cls)):
+        if not _is_user_code(_file_of(cls)):
             return
         self.visit(cls.__bases__)
         if isinstance(cls, enum.EnumMeta):
@@ -184,7 +184,7 @@ def _file_of(cls: type) -> str:
     return getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
 
 
-def _is_users(file: str) -> bool:
+def _is_user_code(file: str) -> bool:
     if not file or file.startswith(("<", ROOT)):
         return False
     installed = f"{os.sep}site-packages{os.sep}" in file or f"{os.sep}dist-packages{os.sep}" in file

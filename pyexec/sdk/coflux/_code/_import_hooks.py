@@ -16,16 +16,16 @@ class Watcher:
     """A meta path finder that calls imported(name, module) once for each of the named modules."""
 
     def __init__(self, names: Iterable[str], imported: Callable[[str, ModuleType], None]) -> None:
-        self._awaited = {*names}
+        self._pending = {*names}
         self._imported = imported
-        for name in [name for name in self._awaited if name in sys.modules]:
-            self._see(name, sys.modules[name])
+        for name in [name for name in self._pending if name in sys.modules]:
+            self._notify(name, sys.modules[name])
         sys.meta_path.insert(0, self)
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> Any:
-        if name not in self._awaited:
+        if name not in self._pending:
             return None
         from _frozen_importlib_external import PathFinder
 
@@ -35,13 +35,13 @@ class Watcher:
 
             def exec_module(module: ModuleType) -> None:
                 run(module)
-                self._see(name, module)
+                self._notify(name, module)
 
             spec.loader.exec_module = exec_module  # type: ignore[method-assign]
         return spec
 
-    def _see(self, name: str, module: ModuleType) -> None:
-        self._awaited.discard(name)
+    def _notify(self, name: str, module: ModuleType) -> None:
+        self._pending.discard(name)
         self._imported(name, module)
 
     def stop(self) -> None:

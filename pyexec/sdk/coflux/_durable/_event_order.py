@@ -1,8 +1,8 @@
 """Makes an asyncio event loop of a durable step see results and timers in a repeatable order.
 
-asyncio decides by what completes first. So each result is handed over alone, when the loop has
-nothing else to do, and the order is recorded wherever several things could have come next. On
-replay the recorded order is enforced: results wait for their turn, and timers fire early or are
+asyncio resumes coroutines in completion order. So results are delivered one at a time, when the
+loop has nothing else to do, and the order is recorded wherever several things could have come next.
+On replay the recorded order is enforced: results wait for their turn, and timers fire early or are
 held back. A timer is left alone while no result is awaited, so tasks that call nothing run as
 usual.
 """
@@ -26,9 +26,9 @@ from coflux._durable import _timers
 if TYPE_CHECKING:
     from coflux._durable._history import History, Observation
 
-# Seconds after which a recorded event is given up if nothing waits for it and others are ready.
+# Seconds after which a recorded event is skipped if nothing waits for it and others are ready.
 _STALL_TIMEOUT = 10.0
-# Iterations after which an event is handed over although the loop is still busy.
+# Iterations after which an event is delivered although the loop is still busy.
 _MAX_SPINS = 100
 # How many handles a suspended execution can wait for (scheduler/suspend.go).
 _MAX_HANDLES = 1000
@@ -65,7 +65,7 @@ class _Event:
 
 
 class Wait(_Event):
-    """A coroutine's wait for something from outside."""
+    """A coroutine's wait for an external event."""
 
     def __init__(self, order: Order) -> None:
         super().__init__("result")
@@ -80,7 +80,7 @@ class Wait(_Event):
         self._order.register(self)
 
     async def turn(self) -> None:
-        """Returns when the coroutine may see what it has waited for."""
+        """Returns when the coroutine may see the awaited result."""
         future = self._order.loop.create_future()
         self.deliver = lambda: future.done() or future.set_result(None)  # type: ignore[func-returns-value]
         self._order.arrive(self)
@@ -182,7 +182,7 @@ class Order:
             self._suspend_if_due()
 
     def _replay(self) -> bool:
-        """Follows the history. Returns False if it has nothing to say about the next event."""
+        """Follows the history. Returns False if it does not determine the next event."""
         events = self.history.events
         while events:
             event = self._find(events[0])
@@ -194,7 +194,7 @@ class Order:
                 return False
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
-            if not self._diverged:  # the function may be busy with I/O of its own
+            if not self._diverged:  # the function may be busy with its own I/O
                 self._stall = self._stall or _timers.call_at(
                     self.loop, self.loop.time() + _STALL_TIMEOUT, self._stalled
                 )
@@ -228,7 +228,7 @@ class Order:
         self.schedule()
 
     def _suspend_if_asleep(self) -> None:
-        """Releases the process if nothing but the end of a long sleep can happen."""
+        """Releases the process if the loop is only waiting for long sleeps."""
         if not self._waits or any(wait.wake_at is None for wait in self._waits):
             return
         self._prune()
@@ -238,7 +238,7 @@ class Order:
             min(self._waits, key=lambda wait: wait.wake_at or 0).suspend()
 
     def _suspend_if_due(self) -> None:
-        """Releases the process inside suspense, if nothing but the end of a handle can happen."""
+        """Releases the process inside suspense, if the loop is only waiting for handles."""
         if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
             return
         due = min(
@@ -297,7 +297,7 @@ class Order:
 
 
 def _caller() -> str:
-    """Returns the name of the function that sets a timer, "-" for a task of asyncio's own."""
+    """Returns the name of the function that sets a timer, or "-" for asyncio's own tasks."""
     frame: FrameType | None = sys._getframe(3)
     while frame is not None and (module := frame.f_globals.get("__name__", "")) != "asyncio.events":
         if not module.startswith("asyncio."):

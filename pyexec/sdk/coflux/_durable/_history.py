@@ -36,19 +36,19 @@ _LAST = "last "
 
 _USE_SLEEP = (
     "suspend() at {} has restarted this function several times without a new call. It never"
-    " returns: the function starts again from its beginning. To wait and then continue on the next"
+    " returns: the function restarts from the beginning. To wait and then continue on the next"
     " line, use coflux.sleep()."
 )
 
 _INFLATED = (
     "A loop adds to the checkpoint {!r} and is replayed from its start, so the iterations of"
-    " earlier attempts count twice. Use an ordinary variable: a replay fills it again."
+    " earlier attempts count twice. Use an ordinary variable: a replay rebuilds it."
 )
 
 # Whether the current call is for later items of a parallel map, whose timing is not replayed.
 continues_map = ContextVar("coflux_continues_map", default=False)
 
-# Whether this process has a checkpoint. Only then is it tracked where calls are made.
+# Whether this process has a checkpoint. Call sites are tracked only if it does.
 uses_checkpoints = False
 
 
@@ -64,7 +64,7 @@ class History:
         self._recorded: dict[tuple[str, str], deque[Observation]] = {}
         self._losers: set[str] = set()  # of the latest select, until something else is observed
         self._unhandled: set[str] = set()  # failures that no call has reacted to
-        self._witnesses: dict[FrameType, list[str]] = {}  # the frames that saw them
+        self._failure_frames: dict[FrameType, list[str]] = {}  # the frames that saw them
         self._called_since_failure = False
         self._iterations: Iterations | None = None
         self._thread, self._threads = get_ident(), _count()
@@ -73,7 +73,7 @@ class History:
         self.events: deque[Observation] = deque()  # what the event loop replays, in order
         self.strict: bool = given.get("strict", False)
         self._suspensions: int = given.get("suspensions", 0)
-        self.maps: list[str] = []  # the targets of parallel maps that have not run to their end
+        self.maps: list[str] = []  # the targets of parallel maps that have not finished
         self._wrote_checkpoint = False
         # Checkpoints that earlier attempts completed iterations with.
         self._steered: set[str] = set(given.get("steered", ()))
@@ -91,7 +91,7 @@ class History:
     # What the step observes.
 
     def select(self, keys: list[Key], timeout_ms: int | None, cancel_remaining: bool) -> int | None:
-        """Returns the index of the first handle that is final, or of the one that was the first."""
+        """Returns the index of the first handle to finish, or the recorded winner on replay."""
         context = self._context
         with self._lock:
             won = [
@@ -113,14 +113,14 @@ class History:
         self._losers = {key[1] for key in losers}
         if found[1]["status"] != "ok":
             self.failed(keys[winner][1])
-        # After the winner is recorded: a replay would find the losers final too.
+        # After the winner is recorded: a replay would find the losers finished too.
         if cancel_remaining:
             self.cancelled(losers)
             context.cancel(losers)
         return winner
 
     def poll(self, key: Key, timeout_ms: int) -> dict[str, Any] | None:
-        """Returns the outcome of a handle, or None if it has none in time or had none then."""
+        """Returns the outcome of a handle, or None after a new or recorded timeout."""
         if self._replay("empty", key[1]):
             return None
         found = self._context.select([key], timeout_ms, False)
@@ -140,7 +140,7 @@ class History:
             if kind == "failure":
                 self._unhandled.add(name)
                 for frame in stack():
-                    self._witnesses.setdefault(frame, []).append(name)
+                    self._failure_frames.setdefault(frame, []).append(name)
 
     def end(self, raised: bool) -> None:
         """Prepares for a rerun, a retry or the next recurrence."""
@@ -163,9 +163,9 @@ class History:
         frames = stack()
         if sys.exc_info()[0] is not None or any(frame.f_code is self._code for frame in frames):
             self._unhandled.clear()
-            self._witnesses.clear()
+            self._failure_frames.clear()
         for frame in frames:
-            self._unhandled.difference_update(self._witnesses.pop(frame, ()))
+            self._unhandled.difference_update(self._failure_frames.pop(frame, ()))
         self._called_since_failure = bool(self._unhandled)
 
     def cancelled(self, keys: list[Key]) -> None:
@@ -260,7 +260,7 @@ class History:
             self._unsent.append({"kind": "skip", "value": number, "checkpoint": checkpoint})
 
     def made(self, observation: Observation) -> None:
-        """Records that the code has come to an observation, new or replayed."""
+        """Records that the code has reached an observation, new or replayed."""
         if (iterations := self.iterations) is not None and iterations.observed(observation["id"]):
             self.skip(observation["id"], iterations.steering)
 
@@ -386,7 +386,7 @@ class History:
         """Reports whether a write has reset the checkpoint, so it stays in memory only.
 
         A resumed function would then run its finished loop again. So the checkpoint is dropped with
-        all that it has completed, and a replay goes through every iteration and finds its calls.
+        everything it has completed, and a replay runs every iteration and finds its calls.
         """
         with self._lock:
             iterations = self.get_iterations()
@@ -402,12 +402,12 @@ class History:
             return name in self._rewound
 
     def _start_over(self) -> None:
-        """Stores the checkpoints as the function has set them, for an attempt that is no replay."""
+        """Stores the checkpoints as the function set them, for an attempt that is not a replay."""
         self._redo_last_iteration()
         self._context.resend_checkpoints(self._rewound)
 
     def suspending(self, caller: FrameType) -> None:
-        """Warns about a suspend() that has ended several attempts in a row that got no further."""
+        """Warns about a suspend() that has ended several attempts in a row without progress."""
         self._undo_last_iteration()
         self._start_over()
         if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):

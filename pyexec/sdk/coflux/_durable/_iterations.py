@@ -1,8 +1,9 @@
 """Finds the calls and observations that a checkpoint completes.
 
-A resumed loop skips the iterations that its checkpoint has counted. Their calls must then not
-answer equal calls of later iterations, while a call ahead of the loop must still be found. So each
-event is noted with the line that every frame was at, and _loops says which lines a write completes.
+A resumed loop skips the iterations that its checkpoint has counted. Their calls must then not be
+matched with equal calls of later iterations, while a call ahead of the loop must still be found. So
+each event is recorded with the current line of every frame, and _loops determines which lines a
+write completes.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ class Event:
         self.caller = caller  # the id of the frame that made the call itself
         self.done = False
         self.bound = False  # to its call site
-        self.seen = False  # by a write in a loop further in
+        self.seen = False  # by a write in an inner loop
 
 
 class Iterations:
@@ -213,7 +214,7 @@ class Iterations:
         for frame, callee in reversed(list(zip(frames, [None, *frames]))):
             reads = self._reads.get((frame.f_code, name), set())
             if reads or inherited or callee is None:
-                # What the callee reads by itself does not come through its arguments.
+                # What the callee reads by itself does not come from its arguments.
                 own = frozenset(
                     line
                     for line, through in reads
@@ -370,7 +371,7 @@ class Iterations:
 def _complete_earlier_iterations(
     lines: dict[int, list[Event]], block: Block, current: int
 ) -> list[dict[str, Any]]:
-    """Completes the events of an outer loop, except those that a resumed inner loop comes past."""
+    """Completes the events of an outer loop, except those that a resumed inner loop reaches."""
     inside = [line for line in lines if block.first <= line <= block.last]
     for line in inside:
         lines[line] = [event for event in lines[line] if not event.done]

@@ -1,4 +1,4 @@
-"""Takes back the iteration that has ended a checkpointed loop which tests at its end.
+"""Rolls back the last iteration of a checkpointed loop whose exit test is at the end.
 
 A resumed `while True: ...; position.set(...); if last: break` would take one more iteration. So
 once such a loop has ended, its checkpoints are stored as they were an iteration earlier. A replay

@@ -1,8 +1,8 @@
 """Reads the source of a function to find the blocks that a checkpoint lets it skip.
 
-Nothing at run time tells `for i in range(done.get(), n)`, which resumes at a later iteration, from
-a loop that only reports its progress, which starts again. The difference is whether the value of
-the checkpoint reaches a condition.
+Nothing at run time distinguishes `for i in range(done.get(), n)`, which resumes at a later
+iteration, from a loop that only reports its progress, which restarts. The difference is whether the
+value of the checkpoint reaches a condition.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Block(NamedTuple):
     indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the iteration
     # The loop may end after a write, so a resumed one would take another iteration.
     tests_last: bool = False
-    collects: str = ""  # a variable that a resumed loop has only the later iterations in
+    collects: str = ""  # a variable that loses the earlier iterations on resume
     fragile: bool = False  # a replay may lose other state, or its lines cannot be told apart
 
 
@@ -51,7 +51,7 @@ def blocks(
     """Returns the blocks that a write completes, outermost first, and whether the value flows on.
 
     reads: the lines at which the checkpoint was read.
-    own: those of them that did not leave the reading to the function that the line calls.
+    own: the subset that read it directly, not through the function that the line calls.
     calls: the lines that have called tasks.
     inherited: whether the arguments of the function depend on the checkpoint.
     """
@@ -375,7 +375,7 @@ class _Flow:
         }
 
     def collected(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> str:
-        """Returns one of those that evidently grows in the loop, or ""."""
+        """Returns a carried variable that evidently grows in the loop, or ""."""
         carried = self.carried(loop, function, calls)
         grown = {
             _path(each.target).partition(".")[0]
@@ -430,7 +430,7 @@ def _own_statements(parent: ast.AST) -> Iterator[ast.AST]:
 
 
 def _assignments(function: ast.AST) -> Iterator[tuple[str, ast.expr]]:
-    """Walks the variables of a function with the expressions that they get their values from."""
+    """Walks the variables of a function with the expressions assigned to them."""
     for node in ast.walk(function):
         targets: list[ast.expr]
         if isinstance(node, ast.Assign):
@@ -476,7 +476,7 @@ def _path(node: ast.AST) -> str:
 def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
     """Reports whether a condition asks if an iteration is done.
 
-    One such as a spending cap stays true for it.
+    Other conditions, such as a spending cap, stay true for it.
     """
     if any(isinstance(each, (ast.In, ast.NotIn)) for each in ast.walk(test)):
         return not _mentions(test).isdisjoint(_mentions(loop.target))

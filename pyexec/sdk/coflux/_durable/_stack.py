@@ -49,7 +49,7 @@ class Snapshot:
         )
 
     def live(self) -> list[FrameType]:
-        """Returns those whose functions have not returned yet."""
+        """Returns the frames whose functions have not returned yet."""
         running = set()
         frame = sys._current_frames().get(self._thread)
         while frame is not None:

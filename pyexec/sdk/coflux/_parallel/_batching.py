@@ -28,13 +28,15 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
         "it is a workflow": target.kind == "workflow",
         "it is a stub": target.stub,
         # CO_GENERATOR, CO_ASYNC_GENERATOR.
-        "it has yield": bool(getattr(getattr(target.fn, "__code__", None), "co_flags", 0) & 0x220),
-        "it has the option wait": bool(options.wait),
+        "it is a generator": bool(
+            getattr(getattr(target.fn, "__code__", None), "co_flags", 0) & 0x220
+        ),
+        "it has the wait option": bool(options.wait),
         "it has a cache": options.cache is not None,
-        "it has the option defer": options.defer is not None,
+        "it has the defer option": options.defer is not None,
         "it is recurrent": "recurrent" in options.flags,
         "it has a delay": options.delay_ms > 0,
-        "it has a memo": (
+        "it is memoized": (
             bool(options.memo)
             or options.memo is None
             and _context.active()

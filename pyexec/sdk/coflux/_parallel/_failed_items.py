@@ -1,4 +1,4 @@
-"""Gives the items that have failed in a batch steps of their own, which can be rerun and repaired.
+"""Creates a separate step for each failed item of a batch, so that it can be rerun or repaired.
 
 The caller submits the item's call together with the failure. The scheduler creates the step as
 failed, without running it. If the caller was retried, rerun or repaired since, the item runs again
@@ -31,7 +31,7 @@ class FailedItem:
         self.refusal = ""
 
     def has_step(self) -> bool:
-        """Waits for the scheduler's answer, and reports whether the item has a step."""
+        """Waits for the scheduler's reply, and reports whether the item has a step."""
         if self.handle is not None:
             try:
                 if self.handle.id == self._batch:
@@ -68,20 +68,20 @@ class FailedItems:
     def submit(
         self, batch: str, index: int, args: tuple[Any, ...], failure: dict[str, Any]
     ) -> FailedItem:
-        """Reports a failure, without waiting for the answer."""
+        """Reports a failure, without waiting for the reply."""
         unrecorded = self.full
         self._count += 1
-        if unrecorded and _is_first_attempt():  # which is no rerun
+        if unrecorded and _is_first_attempt():  # and so not a rerun
             return FailedItem(batch, failure, None)
         item = {"batch": batch, "index": index, "failure": failure, "unrecorded": unrecorded}
         try:
             return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
         except (OSError, TypeError, ValueError):
-            # The arguments cannot be sent any more, such as a file that was removed.
+            # The arguments can no longer be sent, such as a file that was removed.
             return FailedItem(batch, failure, None)
 
     def settle(self, items: Iterable[FailedItem]) -> None:
-        """Waits for the answers, because a refusal that nobody has read would fail the caller."""
+        """Waits for the replies, because an unread rejection would fail the caller."""
         for item in items:
             if not item.has_step() and item.refusal and not self._warned:
                 self._warned = True
@@ -92,7 +92,8 @@ class FailedItems:
                 )
                 _context.current().log(
                     4,
-                    f"Failed items of {self._target.name} cannot be rerun or repaired alone: {why}",
+                    f"Failed items of {self._target.name} cannot be rerun or repaired"
+                    f" individually: {why}",
                     {},
                 )
 
@@ -115,7 +116,7 @@ def submit(
 def repaired(target: Target[..., Any]) -> list[int]:
     """Returns the indexes of repaired items that must not run in a batch again.
 
-    A repair writes them if the caller is not durable, and so makes its batches anew.
+    A repair writes them if the caller is not durable, and so rebuilds its batches.
     """
     name = f"_repaired:{target.module}/{target.name}"
     return list(_checkpoints.read(name, ())) if name in _context.current().checkpoints else []

@@ -64,7 +64,7 @@ GROW_AFTER_STEPS = 1000
 class _Part:
     """The items of one step."""
 
-    __slots__ = ("first", "items", "seconds", "cost", "handle", "since", "problem", "alone")
+    __slots__ = ("first", "items", "seconds", "cost", "handle", "started_at", "problem", "alone")
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class _Part:
     ) -> None:
         self.first, self.items, self.seconds, self.cost = first, items, seconds, cost
         self.handle: Execution[Any] | None = None
-        self.since = time.monotonic()
+        self.started_at = time.monotonic()
         self.problem: BaseException | None = None  # raised by the iterable
         self.alone = False  # an ordinary call, not a batch
 
@@ -468,7 +468,7 @@ class ParallelMap:
         return failure["status"] != "alone" and not retried
 
     def _resubmit(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
-        """Submits an item of a batch that needs a step of its own, or is retried."""
+        """Submits an item of a batch that needs its own step, or is retried."""
         assert batch.handle is not None
         part = _Part(batch.first + position, [()])
         part.alone = True
@@ -573,7 +573,7 @@ class ParallelMap:
         self._open.discard(part)
         self._closed += 1
         if part.alone:
-            elapsed = time.monotonic() - part.since + 1e-9
+            elapsed = time.monotonic() - part.started_at + 1e-9
             self._item_seconds = min(self._item_seconds or elapsed, elapsed)
             if (
                 self._steps < FULL_WINDOW
@@ -615,11 +615,11 @@ def check(target: Target[..., Any], chunksize: int | None) -> None:
     if chunksize is not None and (
         not isinstance(chunksize, int) or isinstance(chunksize, bool) or chunksize < 1
     ):
-        raise ValueError(f"chunksize is a number from 1, or None, not {chunksize!r}")
+        raise ValueError(f"chunksize must be a positive integer or None, not {chunksize!r}")
     problem = "" if chunksize in (None, 1) else _batching.unbatchable_reason(target)
     if problem:
         raise ValueError(
-            f"{target.name} cannot be called in batches, because {problem}. Leave chunksize out"
+            f"{target.name} cannot be called in batches, because {problem}. Omit chunksize"
         )
 
 
@@ -629,8 +629,8 @@ def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
     if len(set(lengths)) > 1:
         sizes = " and ".join(map(str, lengths))
         text = (
-            f"{name}.map() was given {sizes} items, and leaves out those after {min(lengths)}. To"
-            " give each call the same value, write itertools.repeat(value)"
+            f"{name}.map() was given {sizes} items, and ignores those after the first"
+            f" {min(lengths)}. To pass the same value to each call, use itertools.repeat(value)"
         )
         print(text, file=sys.stderr)
 
@@ -639,7 +639,7 @@ def _batch_error(exc: Exception, part: _Part) -> Exception:
     """Adds the item range to an error that ended a whole batch, such as a crash."""
     if len(part.items) == 1:
         return exc
-    text = f"{exc}, while it worked on the items {part.first} to {part.first + len(part.items) - 1}"
+    text = f"{exc}, while processing items {part.first} to {part.first + len(part.items) - 1}"
     if isinstance(exc, _errors.ExecutionTerminated):
         return type(exc)(text)
     return _errors.ExecutionError(getattr(exc, "error_type", _errors.type_name(exc)), text)

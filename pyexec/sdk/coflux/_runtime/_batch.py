@@ -144,7 +144,7 @@ class _Calls:
             return self._serialize()
 
     def _serialize(self) -> dict[str, object]:
-        # If so, the item's own step decides its outcome.
+        # With retries, the item's own step decides its outcome.
         retried = self._target.options.retries is not None
         self._context.failed_items = sum(
             failure["status"] != "alone"

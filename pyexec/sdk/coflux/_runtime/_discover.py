@@ -143,7 +143,7 @@ def _hint(name: str, exc: BaseException) -> str:
     """Returns advice for a file name given as a module, a missing module, or an unset variable."""
     if isinstance(exc, ModuleNotFoundError) and exc.name and f"{name}.".startswith(f"{exc.name}."):
         if name.endswith(".py"):
-            return f": leave out .py, as in an import statement: {name[:-3]}"
+            return f": omit .py, as in an import statement: {name[:-3]}"
         if os.environ.get("COFLUX_DEPLOYED"):
             return (
                 ": the project has no such module. Check modules in [tool.coflux] of its"
@@ -151,13 +151,13 @@ def _hint(name: str, exc: BaseException) -> str:
             )
         roots = os.environ.get("COFLUX_CODE_ROOTS", "").replace(os.pathsep, " or ")
         return (
-            f": it is not in {roots}; name the directory that contains it with --path"
+            f": it is not in {roots}; pass the directory that contains it with --path"
             if roots
             else ""
         )
     if not _error_hints.unset(exc):
         return ""
     return (
-        " is not set in the environment. Modules are imported without secrets: if it is one, name"
-        f" it in @task(secrets=({exc.args[0]!r},)) and read it inside of the function"
+        " is not set in the environment. Modules are imported without secrets: if it is one, list"
+        f" it in @task(secrets=({exc.args[0]!r},)) and read it inside the function"
     )

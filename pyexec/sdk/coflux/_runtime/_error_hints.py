@@ -14,9 +14,12 @@ if TYPE_CHECKING:
 
 
 # Temporary directories, which are local to each machine.
-_SHARED = ("/tmp/", "/var/tmp/")
+_TEMP_DIRECTORIES = ("/tmp/", "/var/tmp/")
 
-_PASS_ON = " To pass a file on, return coflux.asset(path) there, and call restore() on that here."
+_PASS_FILE_HINT = (
+    " To pass a file between tasks, return coflux.asset(path) from one and call restore() on it in"
+    " the other."
+)
 
 
 def hint(exc: BaseException | None, file: str, home: str) -> str:
@@ -29,7 +32,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
         seen.add(id(exc))
         if name := unset(exc):
             return (
-                f"{name} is not set in the environment. If it is a secret, name it in"
+                f"{name} is not set in the environment. If it is a secret, list it in"
                 f" @task(secrets=({name!r},))."
             )
         if isinstance(exc, ModuleNotFoundError):
@@ -40,8 +43,8 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
             return _missing(exc, file, home)
         if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
             return (
-                "If the path of the database is relative, it begins in the working directory of"
-                " this execution, which is empty at first." + _suggestion("jobs.db")
+                "A relative database path is resolved against this execution's working directory,"
+                " which starts empty." + _suggestion("jobs.db")
             )
         if _lacks_file(exc) or "No files found" in str(exc):  # DuckDB's message
             for path in _words(
@@ -71,25 +74,24 @@ def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
         if os.path.isabs(path):
             return (
                 _removed_hint(path)
-                if _missing_paths.is_of_other_execution(path)
+                if _missing_paths.belongs_to_other_execution(path)
                 else _not_deployed_hint(os.path.relpath(path, deployed))
             )
         if path.startswith(".") and path != ".env" and not path.startswith(".."):
             continue  # the working directory, or what tools probe for, such as .git
         if hint := _found_in_project(path, file, home):
-            return f"The task has found nothing at {path}. {hint}"
+            return f"The task found nothing at {path}. {hint}"
         if listed and deployed and not path.startswith(".."):
             return (
-                f"The task has found no files at {path}. {_relative_path_hint(path)}"
+                f"The task found no files at {path}. {_relative_path_hint(path)}"
                 f" {_not_deployed_hint(path)}"
             )
     if "." in missed and (
         found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), home)), "")
     ):
         return (
-            "The task has looked for files in its working directory, which is empty at first."
-            f" There are files in {found}. For those beside the module, begin with"
-            " Path(__file__).parent."
+            "The task searched its working directory, which starts empty. There are files in"
+            f" {found}. For files next to the module, use Path(__file__).parent."
         )
     return ""
 
@@ -122,12 +124,10 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
     path = os.fsdecode(named) if isinstance(named, (str, bytes)) else ""
     if _relative(path):
         path = ""
-    if _missing_paths.is_of_other_execution(path):
+    if _missing_paths.belongs_to_other_execution(path):
         return _removed_hint(path)
-    if path.startswith(_SHARED):
-        return (
-            f"If another task has made {path}, it lies on the machine of that task alone.{_PASS_ON}"
-        )
+    if path.startswith(_TEMP_DIRECTORIES):
+        return f"If another task created {path}, it exists only on that task's machine.{_PASS_FILE_HINT}"
     if named is None:  # some libraries put the path into the message only
         paths = _words(str(exc))
     else:
@@ -142,26 +142,27 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
 
 def _not_deployed_hint(path: str) -> str:
     return (
-        f"The deployment does not have {path}. Files that Git ignores are sent if pyproject.toml"
-        f" names them: [tool.coflux] include = [\"{path}\"]. 'coflux run' sends its one file alone."
+        f"The deployment does not contain {path}. Files that Git ignores are uploaded if"
+        f" pyproject.toml lists them: [tool.coflux] include = [\"{path}\"]. 'coflux run' uploads"
+        " only the one file."
     )
 
 
 def _removed_hint(path: str) -> str:
     return (
-        f"Another execution has made {path}, and its temporary files and its working directory are"
-        f" removed at its end.{_PASS_ON}"
+        f"Another execution created {path}, and its temporary files and working directory are"
+        f" removed when it ends.{_PASS_FILE_HINT}"
     )
 
 
 def _found_in_project(path: str, file: str, home: str) -> str:
     """Returns a hint if the path exists in the project instead of the working directory, or ""."""
     folder = os.path.dirname(os.path.abspath(file))
-    for place, parents in ((folder, 1), (os.path.dirname(folder), 2), (home, 0)):
-        found = os.path.normpath(os.path.join(place, path))
+    for location, parents in ((folder, 1), (os.path.dirname(folder), 2), (home, 0)):
+        found = os.path.normpath(os.path.join(location, path))
         if os.path.exists(found):
             kind = "folder" if os.path.isdir(found) else "file"
-            return f"{_relative_path_hint(path)} The {kind} lies at {found}." + _suggestion(
+            return f"{_relative_path_hint(path)} The {kind} is at {found}." + _suggestion(
                 path, parents, found, kind
             )
     return ""
@@ -203,16 +204,16 @@ def _is_program(exc: BaseException, path: str) -> bool:
 
 def _relative_path_hint(path: str) -> str:
     return (
-        f'Relative paths such as "{path}" begin in the working directory of this execution, which'
-        " is empty at first."
+        f'Relative paths such as "{path}" are resolved against this execution\'s working'
+        " directory, which starts empty."
     )
 
 
 def _suggestion(path: str, parents: int = 1, found: str = "", kind: str = "file") -> str:
     if parents:
-        place = "beside the module" if parents == 1 else "in the folder above that of the module"
+        location = "next to the module" if parents == 1 else "in the parent of the module's folder"
         return (
-            f" For a {kind} {place}, write Path(__file__).{'parent.' * (parents - 1)}parent /"
+            f" For a {kind} {location}, use Path(__file__).{'parent.' * (parents - 1)}parent /"
             f' "{path}".'
         )
-    return f' Write "{found}".'
+    return f' Use "{found}".'

@@ -88,7 +88,7 @@ class Context:
         self.metrics: Any = None  # managed by _metrics
         self.durable_run = False  # later attempts find its calls by their keys
         self.paths = EnginePaths()
-        # By input: counts the asks that consumed its answer.
+        # By input: counts the uses of its answer.
         self.answers: dict[str, count[int]] = {}
         self.history: History | None = None  # set for a step of a durable run
         self.no_history = ""  # why a durable step has no history
@@ -123,7 +123,7 @@ class Context:
         return self._outcomes.get(key)
 
     def forget(self, key: Key) -> None:
-        """Drops the outcome of a handle that does not exist any more."""
+        """Drops the outcome of a handle that no longer exists."""
         self._outcomes.pop(key, None)
 
     def select(

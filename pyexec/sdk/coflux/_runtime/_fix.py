@@ -79,8 +79,8 @@ def main(folder: str, debugger: bool) -> None:
 
         traceback.print_exception(type(exc), exc, frames)
         print(
-            "This is the debugger, at the line that has failed: 'p NAME' prints a value, 'up' goes"
-            " to the caller, 'q' ends it.",
+            "Entering the debugger at the failing line: 'p NAME' prints a value, 'up' goes to the"
+            " caller, 'q' quits.",
             file=sys.stderr,
         )
         pdb.post_mortem(frames)
@@ -111,8 +111,8 @@ def _run(folder: str) -> tuple[str, Any]:
     for secret in target.secrets:
         if secret not in os.environ:
             print(
-                f"unlike on the node: the secret {secret} is missing. The mesh shows no secrets, so"
-                " set it in your environment",
+                f"unlike on the node: the secret {secret} is missing. The mesh does not reveal"
+                " secrets, so set it in your environment",
                 file=sys.stderr,
             )
     work = os.path.join(folder, "work")  # on a node, too, each attempt begins in an empty directory
@@ -198,7 +198,7 @@ async def _ready(value: Any) -> Any:
 
 
 class _Recorded:
-    """The finished calls of one target. Each answers one call."""
+    """The finished calls of one target. Each is replayed once."""
 
     def __init__(self, stored: _FixDirectory) -> None:
         self._stored, self._lock = stored, threading.Lock()

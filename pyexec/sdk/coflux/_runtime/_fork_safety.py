@@ -50,12 +50,12 @@ class Files:
         flags = fcntl.fcntl(fd, fcntl.F_GETFL) & ~os.O_NOFOLLOW
         if flags & os.O_ACCMODE != os.O_RDONLY and not flags & os.O_APPEND:
             raise NotForkable(
-                f"opens {link} for writing and keeps it open; open it inside of the function"
+                f"opens {link} for writing and keeps it open; open it inside the function"
             )
         try:
             os.close(os.open(f"/proc/self/fd/{fd}", flags))
         except OSError:
-            raise NotForkable(f"opens {link}, which cannot be opened again") from None
+            raise NotForkable(f"opens {link}, which cannot be reopened") from None
         self.kept[fd] = (flags, os.get_inheritable(fd))
 
     def reopen(self) -> None:
@@ -84,13 +84,13 @@ def load(snapshot: str, names: list[str]) -> Files:
     seeds.stop()
     for path in guard.written.values():
         raise NotForkable(
-            f"opens {path} for writing, which empties it each time; open it inside of the function"
+            f"opens {path} for writing, which truncates it each time; open it inside the function"
         )
     check()
     if not _openmp.end_threads():
         raise NotForkable(
-            "computes with OpenMP, whose threads an old library cannot end before a fork; do it in"
-            " the functions, and the module can be forked"
+            "uses OpenMP, and the library is too old to stop its threads before a fork; move the"
+            " computation into the functions so that the module can be forked"
         )
     files = Files()
     for fd in sorted(_descriptors() - before):
@@ -104,9 +104,9 @@ def load(snapshot: str, names: list[str]) -> Files:
         if len(names) > 1:
             # The seed may be meant for only some of the modules.
             raise NotForkable(
-                f"seeds the global generator of {name} ({seeds.places[name]}), which must not reach"
-                " the tasks of other modules; seed it in the functions that draw from it, and the"
-                " modules can be forked"
+                f"seeds the global generator of {name} ({seeds.places[name]}), which must not"
+                " affect the tasks of other modules; seed it in the functions that use it so that"
+                " the modules can be forked"
             )
         _seeded[name] = sys.modules[name].getstate() if name == "random" else None
     return files
@@ -143,9 +143,9 @@ def _check_generators() -> None:
         if not any(obj is other for other in shared):
             kind = type(obj)
             raise NotForkable(
-                f"makes a generator of random numbers ({kind.__module__}.{kind.__qualname__}),"
-                " which forks would draw the same numbers from; make it in the functions that use"
-                " it, and the module can be forked"
+                f"creates a random number generator ({kind.__module__}.{kind.__qualname__}), from"
+                " which all forks would draw the same numbers; create it in the functions that use"
+                " it so that the module can be forked"
             )
 
 
@@ -190,7 +190,7 @@ def _check_objects() -> None:
     if weakref is not None:
         for entry in list(weakref.finalize._registry.values()):
             if entry.atexit and getattr(entry.func, "__module__", "") == "tempfile":
-                raise NotForkable("makes a temporary directory")
+                raise NotForkable("creates a temporary directory")
 
 
 def _descriptors() -> set[int]:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _CONTROL = 5
-_OWN = 5  # the number of descriptors of an executor
+_EXECUTOR_FDS = 5  # the number of descriptors of an executor
 _RLIMIT_LOCKS = 10
 _RESTRICT_SELF = 446  # landlock_restrict_self
 _PROTOCOL = 3  # the first channel descriptor; subprocesses do not inherit these
@@ -46,7 +46,7 @@ def main(snapshot: str = "", names: list[str] | None = None) -> int:
     try:
         server = _Server(snapshot, names or [])
     except _fork_safety.NotForkable as exc:
-        _refuse(f"{'its import' if snapshot else 'the start of Python'} {exc}")
+        _refuse(f"{'its import' if snapshot else 'Python startup'} {exc}")
     if server.serve():
         code = _execute.main(server.channel)
         flush_real_streams()
@@ -66,12 +66,12 @@ def _send(control: socket, message: dict[str, object]) -> None:
     control.send(_json.dumps(message))
 
 
-def _refuse(why: str) -> None:
+def _refuse(reason: str) -> None:
     """Reports why the server cannot fork, and exits. Exit handlers run first, before the kill."""
     import atexit
 
     atexit._run_exitfuncs()
-    _send(_control(), {"refused": why})
+    _send(_control(), {"refused": reason})
     os._exit(0)
 
 
@@ -172,7 +172,7 @@ class _Server:
     ) -> dict[int, int] | None:
         pids = {}
         for number, fds in requests.items():
-            if len(fds) < _OWN:
+            if len(fds) < _EXECUTOR_FDS:
                 continue
             executor = fork()
             if executor == 0:
@@ -224,7 +224,7 @@ class _Server:
         Returns its number in an executor, and None in the intermediate process.
         """
         for number, fds in requests.items():
-            if len(fds) < _OWN:
+            if len(fds) < _EXECUTOR_FDS:
                 continue
             executor = os.fork()
             if executor == 0:
@@ -239,15 +239,15 @@ class _Server:
         self, number: int, requests: dict[int, list[int]], intermediate: int
     ) -> None:
         self._restore_threading_hook()
-        fds = requests[number][:_OWN]
+        fds = requests[number][:_EXECUTOR_FDS]
         highest = max(self._highest, *(fd for fds in requests.values() for fd in fds))
         if number in self._confinements:
-            self._confine(self._confinements[number], requests[number][_OWN:])
+            self._confine(self._confinements[number], requests[number][_EXECUTOR_FDS:])
         for own, fd in enumerate(fds):
             os.dup2(fd, own, own < _PROTOCOL)
         self.channel.pid = os.getpid()
         self._control.detach()
-        low = _OWN
+        low = _EXECUTOR_FDS
         for fd in sorted(self._files.kept):
             os.closerange(low, fd)
             low = fd + 1

@@ -26,7 +26,7 @@ def hint(exc: ModuleNotFoundError) -> str:
     package = _NAMES.get(exc.name, exc.name)
     if os.environ.get("COFLUX_DEPLOYED"):
         return (
-            f"If {exc.name} is a package, name {package} in requirements.txt or pyproject.toml and"
+            f"If {exc.name} is a package, list {package} in requirements.txt or pyproject.toml and"
             " deploy the project again, or, for 'coflux run', in the comment at the top of the"
             " file."
         )
@@ -40,6 +40,6 @@ def hint(exc: ModuleNotFoundError) -> str:
     because = os.environ.get("COFLUX_PYTHON_BECAUSE")
     chosen = f", because {because}" if because else ""
     return (
-        f"Tasks run with {sys.executable}{chosen}. If {exc.name} is a package, this installs it"
-        f" there: {install} {package}"
+        f"Tasks run with {sys.executable}{chosen}. If {exc.name} is a package, install it there"
+        f" with: {install} {package}"
     )

@@ -30,18 +30,18 @@ def load(name: str) -> None:
         return
     change, visited = os.chdir, [os.getcwd()]
 
-    def note(path: Any) -> None:
+    def record_chdir(path: Any) -> None:
         change(path)
         visited.append(os.getcwd())
 
-    os.chdir = note
+    os.chdir = record_chdir
     try:
         __import__(name)
     finally:
-        if os.chdir is note:
+        if os.chdir is record_chdir:
             os.chdir = change
-    has_gone_back = visited[-1] == visited[0] and len({*visited}) > 1
-    if len(visited) > 1 and not has_gone_back:
+    restored = visited[-1] == visited[0] and len({*visited}) > 1
+    if len(visited) > 1 and not restored:
         _directory = visited[-1]
 
 
@@ -69,8 +69,8 @@ def _file(name: str) -> str:
     if known:
         return known
     path = name.replace(".", os.sep)
-    for place in sys.path:
-        for file in (os.path.join(place, path, "__init__.py"), os.path.join(place, path + ".py")):
+    for entry in sys.path:
+        for file in (os.path.join(entry, path, "__init__.py"), os.path.join(entry, path + ".py")):
             if os.path.isfile(file):
                 return file
     return name

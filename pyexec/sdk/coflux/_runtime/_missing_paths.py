@@ -99,8 +99,8 @@ class _Recorder:
         return self.__name__
 
 
-def _record(path: Any, how: dict[str, Any]) -> None:
-    if how.get("dir_fd") is not None or isinstance(path, int) or len(_missed) >= MAX_PATHS:
+def _record(path: Any, kwargs: dict[str, Any]) -> None:
+    if kwargs.get("dir_fd") is not None or isinstance(path, int) or len(_missed) >= MAX_PATHS:
         return
     try:
         path = os.fsdecode(path)
@@ -112,7 +112,7 @@ def _record(path: Any, how: dict[str, Any]) -> None:
     if os.path.isabs(path):
         deployed = os.environ.get("COFLUX_DEPLOYED")
         if (
-            is_of_other_execution(path)
+            belongs_to_other_execution(path)
             or listed
             and deployed
             and path.startswith(deployed + os.sep)
@@ -137,15 +137,15 @@ def _is_listed() -> bool:
     return False
 
 
-def is_of_other_execution(path: str) -> bool:
+def belongs_to_other_execution(path: str) -> bool:
     """Reports whether the path is in another execution's working or temporary directory."""
     if any(own and path.startswith(own + os.sep) for own in (_directory, os.environ.get("TMPDIR"))):
         return False
     parts = path.split(os.sep)
-    of_executions = [above == "scratch" or above.startswith("coflux-run-") for above in parts]
+    is_parent = [above == "scratch" or above.startswith("coflux-run-") for above in parts]
     return any(
-        of and name[:1] == "x" and name[1:].partition("-")[0].isdigit()
-        for of, name in zip(of_executions, parts[1:])
+        in_parent and name[:1] == "x" and name[1:].partition("-")[0].isdigit()
+        for in_parent, name in zip(is_parent, parts[1:])
     )
 
 

@@ -36,7 +36,7 @@ MARKED_LIMIT, PIECE = 60000, 8192
 PROGRESS_INTERVAL = 10.0
 
 # How a traceback names a file of this package.
-_OWN = f'  File "{ROOT}'
+_PACKAGE_FRAME = f'  File "{ROOT}'
 
 _outputs: list["Output"] = []
 _fork_hook_installed = False
@@ -166,7 +166,7 @@ class Output(io.TextIOBase):
             _write_all(self._real.fileno(), text.encode("utf-8", "backslashreplace"))
             return len(text)
         length = len(text)
-        if _OWN in text:
+        if _PACKAGE_FRAME in text:
             text = _without_own_frames(text)
         level = self._level
         values: dict[str, object] = {}
@@ -264,7 +264,7 @@ def _without_own_frames(text: str) -> str:
     kept = []
     own = False
     for line in text.split("\n"):
-        own = line.startswith(_OWN) or own and line.startswith("    ")
+        own = line.startswith(_PACKAGE_FRAME) or own and line.startswith("    ")
         if not own:
             kept.append(line)
     return "\n".join(kept)

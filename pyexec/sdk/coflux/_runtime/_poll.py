@@ -33,7 +33,7 @@ MAX_IN_FLIGHT = 100
 def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     source = target.on
     if not isinstance(source, _triggers.Trigger):
-        raise ValueError(f"{target.name} has no function with @trigger in the code of this node")
+        raise ValueError(f"{target.name} has no @trigger function in this node's code")
     name = "state" if source.has_state else "seen"
     before = _codec.deserialize(context.checkpoints[name]) if name in context.checkpoints else {}
     state = copy.deepcopy(before)
@@ -63,16 +63,12 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     if _differs(state, before):
         context.notify(
             "checkpoint_update",
-            {
-                "set": {
-                    name: context.serialize(state, f"{source.__name__}() has put into its state")
-                }
-            },
+            {"set": {name: context.serialize(state, f"{source.__name__}() stored in its state")}},
         )
     elif events:
         context.log(
             4,
-            f"{source.__name__}() has left its state as it was, so its next poll may find the same"
+            f"{source.__name__}() did not change its state, so its next poll may find the same"
             " events again",
             {},
         )
@@ -102,14 +98,14 @@ def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]
         found, (str, bytes, bytearray)
     ):
         raise TypeError(
-            f"{source.__name__}() has to return a list of events, not {type(found).__name__}: write"
-            " [event] for one"
+            f"{source.__name__}() must return a list of events, not {type(found).__name__}: use"
+            " [event] for a single one"
         )
     events = list(islice(found, MAX_EVENTS + 1))
     if len(events) > MAX_EVENTS:
         raise ValueError(
-            f"{source.__name__}() has returned more than {MAX_EVENTS:,} events: return the first"
-            " ones, and record in its state where to continue"
+            f"{source.__name__}() returned more than {MAX_EVENTS:,} events: return the first ones,"
+            " and record in its state where to continue"
         )
     return events
 
@@ -122,7 +118,7 @@ def _batches(events: list[Any], batch: int) -> Iterable[Any]:
     if not batch or not events:
         return events
     size = len(events) if batch == _triggers.ALL else batch
-    # Each fails a run of its own.
+    # Each gets its own failed run.
     skipped = [event for event in events if isinstance(event, Skipped)]
     events = [event for event in events if not isinstance(event, Skipped)]
     return [*(events[start : start + size] for start in range(0, len(events), size)), *skipped]
@@ -154,8 +150,8 @@ def _digest(source: _triggers.Trigger, event: object) -> str:
                 for name in getattr(value, "__dataclass_fields__", None) or type(value).model_fields
             }
         raise TypeError(
-            f"events of the type {type(value).__name__} cannot be compared with those of the"
-            " previous poll"
+            f"events of type {type(value).__name__} cannot be compared with those of the previous"
+            " poll"
         )
 
     try:

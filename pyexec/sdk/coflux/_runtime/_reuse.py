@@ -60,7 +60,7 @@ class Process:
             name: getattr(sys.modules[name], _GENERATORS[name][0])()
             for name in _fork_safety.seeded()
         }
-        self._waited_for = _waited_for()
+        self._reaped_counter = _reaped_counter()
         self._calls = 0
         self._max_rss = 0  # the memory limit for reuse, in bytes
 
@@ -74,11 +74,11 @@ class Process:
         reason = self._blocker(context)
         if reason:
             if self._verbose:
-                context.log(2, f"the next call begins in a new process, because {reason}", {})
+                context.log(2, f"the next call starts in a new process, because {reason}", {})
             return {}
-        waited_for, self._waited_for = self._waited_for, _waited_for()
+        reaped, self._reaped_counter = self._reaped_counter, _reaped_counter()
         # Exited children may have left orphans.
-        return {"again": True, "started": waited_for != self._waited_for}
+        return {"again": True, "started": reaped != self._reaped_counter}
 
     def _blocker(self, context: Context) -> str:
         end = time.monotonic() + THREAD_EXIT_TIMEOUT
@@ -96,16 +96,16 @@ class Process:
                 else []
             )
             return (
-                f"this one has left threads ({', '.join(names)})"
+                f"this one left threads running ({', '.join(names)})"
                 if names
-                else "this one has left threads"
+                else "this one left threads running"
             )
         if not context.channel.is_idle():
-            return "this one has used streams, or has not waited for what it asked for"
+            return "this one used streams or left requests pending"
         if _has_children():
-            return "this one has left processes"
+            return "this one left processes running"
         if self._has_too_many_temp_files():
-            return "this process has left many temporary files"
+            return "this process left many temporary files"
         self._calls += 1
         if self._calls % MEMORY_CHECK_EVERY == 1:
             size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
@@ -164,7 +164,7 @@ def _variables() -> dict[bytes, bytes]:
     return os.environ._data  # type: ignore[attr-defined,no-any-return]
 
 
-def _waited_for() -> int:
+def _reaped_counter() -> int:
     """Returns a counter that grows with each reaped child: every process has page faults."""
     return resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt
 

@@ -40,19 +40,19 @@ def exit_process(context: Context | None = None) -> None:
     """
     streams = sys.modules.get("coflux._streams")
     if streams is not None:
-        working = streams.drain(MIN_LINGER)
-        if working and context is not None:
+        running = streams.drain(MIN_LINGER)
+        if running and context is not None:
             text = (
-                f"the generator of the stream {', '.join(working)} was ended, as it still worked"
-                f" {MIN_LINGER:.0f} s after the end of its stream"
+                f"the generator of the stream {', '.join(running)} was terminated because it was"
+                f" still running {MIN_LINGER:.0f} s after its stream closed"
             )
             _output.mark([context.message(4, text, {})])
-        if working:
+        if running:
             flush()
             os._exit(0)
     threading = sys.modules.get("threading")
     if threading is not None and (_thread._count() or threading._threading_atexits):
-        # Else there is nothing to wait for.
+        # Otherwise there is nothing to wait for.
         if context is not None and _thread._count():
             try:
                 _thread.start_new_thread(_enforce_linger, (context,))
@@ -72,16 +72,16 @@ def _enforce_linger(context: Context) -> None:
         for thread in threading.enumerate()
         if not thread.daemon and thread is not threading.main_thread()
     ]
-    working = (
-        f"threads that still worked ({', '.join(names)})"
+    running = (
+        f"threads that were still running ({', '.join(names)})"
         if names
-        else "exit handlers that still worked"
+        else "exit handlers that were still running"
     )
     text = (
-        f"{working} were ended {context.linger:.0f} s after the result: wait for them before you"
-        " return, or give them more time with linger="
+        f"{running} were terminated {context.linger:.0f} s after the result: wait for them before"
+        " you return, or give them more time with linger="
     )
-    context.log(4, text + " in the decorator, or --linger of the node", {})
+    context.log(4, text + " in the decorator or the node's --linger", {})
     flush()
     os._exit(0)
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 def text(exc: BaseException) -> str:
     """Formats a traceback.
 
-    That of a remote error continues with its frames in the other execution.
+    A remote error's traceback continues with its frames in the other execution.
     """
     _snapshot.prime_lines(_files(exc, set()))
     found = "".join(_lines(exc, set()))
@@ -89,7 +89,7 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
     retryable = None
     if target is not None and target.options.retries is not None:
         try:
-            # Exc may be a BaseException.
+            # exc may be a BaseException.
             retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]
         except Exception as other:
             exc = other

@@ -1,8 +1,8 @@
 """Canonical keys: equal for values that a task cannot tell apart, in any process.
 
-A pickle is no such key. It depends on the order of sets, on whether equal strings are one object,
-on how a DataFrame was built, and on the Python version. This module walks a value as pickle does
-and leaves those things out. Stored keys depend on its output: see "Keys" in pyexec/DESIGN.md.
+A pickle is not such a key. It depends on the order of sets, on whether equal strings are one
+object, on how a DataFrame was built, and on the Python version. This module walks a value as pickle
+does and leaves those things out. Stored keys depend on its output: see "Keys" in pyexec/DESIGN.md.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ def key(
     """Returns the canonical key, and whether it is local (see EnginePaths.replace).
 
     pickled has the ids of the parts that travel as pickles. Within them, the order of dicts and the
-    sharing of mutable objects count. Elsewhere they never have. Returns None for a value that
-    cannot be walked, such as a very deep one: its ordinary key applies.
+    sharing of mutable objects count. Elsewhere they do not. Returns None for a value that cannot be
+    walked, such as a very deep one: its ordinary key applies.
     """
     walker = _Walker(pickled, paths)
     try:

@@ -160,7 +160,7 @@ def _ref(value: dict[str, Any], references: References) -> Any:
         from coflux import _files
 
         return _files.fetch(asset)
-    raise TypeError(f"a reference of kind {kind} is not known to this version of the package")
+    raise TypeError(f"a reference of kind {kind} is not supported by this version of the package")
 
 
 def _temporal(value: dict[str, Any], references: References) -> Any:

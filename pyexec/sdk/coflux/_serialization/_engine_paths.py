@@ -23,7 +23,7 @@ _AFTER_PATH = " \t\r\n\"'`,;:)]}>"
 
 
 class EnginePaths:
-    """The directories of one execution. They have other names in each attempt and on each node."""
+    """The directories of one execution. Their names differ between attempts and nodes."""
 
     def __init__(self, **directories: str | None) -> None:
         self._directories = directories

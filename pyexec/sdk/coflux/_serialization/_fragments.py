@@ -29,7 +29,7 @@ _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 # Advice for unpicklable values, by type name.
 _ADVICE = {
     "generator": (
-        "use list(...), or coflux.stream(...) to hand over each item as soon as it is there"
+        "use list(...), or coflux.stream(...) to deliver each item as soon as it is produced"
     ),
     "async_generator": "use [item async for item in ...]",
     "coroutine": "await it",
@@ -63,8 +63,8 @@ def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
         or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
     )
     return _wire.Unpicklable(
-        f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process:"
-        f" {instead}"
+        f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot be sent to another"
+        f" process: {instead}"
     )
 
 
@@ -243,7 +243,7 @@ def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
     try:
         return reader.load()
     except Exception as exc:
-        what = f"a value of the type {kind}" if kind else "a value"
+        what = f"a value of type {kind}" if kind else "a value"
         raise ValueError(f"{what} cannot be read here: {type(exc).__name__}: {exc}") from exc
 
 

@@ -69,10 +69,10 @@ def differences(failed: bool) -> list[str]:
 def _difference(by: list[Any], kind: str) -> str:
     package, version, node, _ = by
     here = os.environ.get("COFLUX_NODE", "")
-    there = f" on the node {node}" if node else ""
+    there = f" on node {node}" if node else ""
     return (
-        f"a {kind} was made by {package} {version}{there}, and"
-        f" {f'the node {here}' if here else 'this process'} has {package} {_version(package)}"
+        f"a {kind} was created by {package} {version}{there}, and"
+        f" {f'node {here}' if here else 'this process'} has {package} {_version(package)}"
     )
 
 

@@ -65,7 +65,7 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
     """Replaces the values of a column. Empty cells stay None."""
     values = {number: row[column] for number, row in table.rows.items() if row[column] is not None}
 
-    def refuse(number: int, problem: str) -> ValueError:
+    def cell_error(number: int, problem: str) -> ValueError:
         return ValueError(
             f"Row {number} of {table.source} has {quote(values[number])} in the column {column},"
             f" {problem}."
@@ -73,8 +73,8 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
 
     if kind in _TYPES:
         if kind in _NUMBER_TYPES:
-            _check_one_currency(values, refuse)
-        converted = _in_one_format(values, *_TYPES[kind], refuse)
+            _check_one_currency(values, cell_error)
+        converted = _in_one_format(values, *_TYPES[kind], cell_error)
         if _TYPES[kind][0] in (_dates, _datetimes) and (
             short := next(
                 (number for number, value in values.items() if _has_short_year(value)), None
@@ -91,7 +91,7 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
             try:
                 converted[number] = kind(value)
             except (ValueError, ArithmeticError) as error:
-                raise refuse(number, "which is not a valid value there") from error
+                raise cell_error(number, "which is not a valid value there") from error
     for number, value in converted.items():
         table.rows[number][column] = value
 
@@ -107,7 +107,7 @@ def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
 
 
 def _totals(table: Table, column: str) -> Iterator[int]:
-    """Yields the rows labelled as a total, and likely ones that equal the sum above."""
+    """Yields the rows labeled as a total, and likely ones that equal the sum above."""
     amounts = {
         number: float(row[column])
         for number, row in table.rows.items()
@@ -131,19 +131,19 @@ def _in_one_format(
     values: dict[int, Any],
     read: Callable[[Any], Readings],
     noun: str,
-    refuse: Callable[[int, str], ValueError],
+    cell_error: Callable[[int, str], ValueError],
 ) -> dict[int, Any]:
     readings = {number: read(value) for number, value in values.items()}
     formats: list[str] = []
     decisive = 0  # the row that last narrowed the formats
     for number, found in readings.items():
         if not found:
-            raise refuse(number, f"which is not {noun}")
+            raise cell_error(number, f"which is not {noun}")
         if _ANY in found:
             continue
         fitting = [each for each in formats or found if each in found]
         if not fitting:
-            raise refuse(
+            raise cell_error(
                 number,
                 f"but row {decisive} has {quote(values[decisive])}: write the whole column in one"
                 " format",
@@ -155,7 +155,7 @@ def _in_one_format(
         first, *others = [found[_ANY]] if _ANY in found else [found[each] for each in formats]
         for other in others:
             if other != first:
-                raise refuse(number, _ambiguous(first, other))
+                raise cell_error(number, _ambiguous(first, other))
         converted[number] = first
     return converted
 
@@ -176,13 +176,15 @@ def _ambiguous(one: Any, other: Any) -> str:
     )
 
 
-def _check_one_currency(values: dict[int, Any], refuse: Callable[[int, str], ValueError]) -> None:
+def _check_one_currency(
+    values: dict[int, Any], cell_error: Callable[[int, str], ValueError]
+) -> None:
     first: tuple[int, str] | None = None
     for number, value in values.items():
         if isinstance(value, str) and (found := _CURRENCY.search(value)):
             first = first or (number, found[0])
             if found[0] != first[1]:
-                raise refuse(
+                raise cell_error(
                     number,
                     f"but row {first[0]} has {quote(values[first[0]])}: use one currency for the"
                     " whole column",

@@ -61,7 +61,7 @@ def read(path: Path, headings: Headings, encoding: str | None) -> Table:
 
 
 def _parse(name: str, text: str, headings: Headings) -> Table | None:
-    """Returns None if no separator gives the headings."""
+    """Returns None if no separator yields the headings."""
     swallowed = 0
     for separator in _SEPARATORS:
         records = _records(name, text, separator)
@@ -179,7 +179,9 @@ def _lines_as_rows(record: _Record, separator: str, width: int) -> list[list[str
     return lines if len(lines) > 1 and all(len(line) == width for line in lines) else []
 
 
-def _check_longer_rows(table: Table, longer: list[_Record], usual: int, separator: str) -> None:
+def _check_longer_rows(
+    table: Table, longer: list[_Record], common_length: int, separator: str
+) -> None:
     """Distinguishes trailing separators from values that were shifted into an empty last column."""
     unquoted = {
         record.number: re.sub(r'"[^"]*"', '""', record.text) if separator == "," else ""
@@ -187,7 +189,7 @@ def _check_longer_rows(table: Table, longer: list[_Record], usual: int, separato
     }
     if all(map(_SPLIT_THOUSANDS.search, unquoted.values())):
         raise _too_many_values(table.source, longer[0].number, separator)
-    unusual = [record.number for record in longer if len(record.cells) > usual]
+    unusual = [record.number for record in longer if len(record.cells) > common_length]
     for number in unusual:
         if _SPLIT_CELL.search(unquoted[number]):
             raise _too_many_values(table.source, number, separator)

@@ -61,7 +61,7 @@ _LETTER = r"[^\W\d_¹²³¼½¾ºªµƒˆ]"
 _SYMBOL = "[£¥¹³¼½¾¯¿¡¬¦¨±¶¸÷ƒ„†‡ˆ‰‹›˜‚¤§“”¢]"
 _CONSONANT = "[b-df-hj-np-tv-z]"
 
-# What no Western language has, each with an example of a garbled word.
+# Patterns that no Western language has, each with an example of a garbled word.
 _MISPLACED_SYMBOL = re.compile(
     rf"""
       [{UNDECODABLE}\x80-\x9f]
@@ -85,7 +85,7 @@ _MISPLACED_LETTER = re.compile(
     re.VERBOSE,
 )
 
-# What text in UTF-8 has, and text in another encoding hardly ever has when it is read as UTF-8.
+# Patterns that are common in UTF-8 text, and rare in other encodings read as UTF-8.
 _LIKELY_UTF8 = re.compile(r"[a-zA-Z][À-ž]|[À-ž][a-z]|[–—‘’“”€]|[^\x00-\x7f]{4}")
 
 Parse = Callable[[str], Table | None]
@@ -94,7 +94,7 @@ Parse = Callable[[str], Table | None]
 def read(
     name: str, data: bytes, encoding: str | None, columns: Sequence[str], parse: Parse
 ) -> Table | None:
-    """Returns what parse makes of the decoded file, or None if it never finds the headings."""
+    """Returns the parsed table, or None if it never finds the headings."""
     known = _unicode_encoding(data) or encoding or ("utf-8" if data.isascii() else None)
     table = parse(_decode(data, known or "utf-8"))
     damaged = next(((number, cell) for number, cell in _cells(table) if UNDECODABLE in cell), None)
@@ -116,7 +116,7 @@ def read(
 
 
 def preview(data: bytes) -> str:
-    """Returns the start of a file, well enough to tell its format."""
+    """Returns the start of a file, decoded well enough to detect its format."""
     return _decode(data[:4096], _unicode_encoding(data) or "utf-8")
 
 
@@ -277,7 +277,7 @@ def _detect(data: bytes) -> str | None:
             include_encodings=[_WESTERN, *_OTHERS],
             compat_names=False,
         )
-    except TypeError:  # an older chardet, which another package has brought along
+    except TypeError:  # an older chardet, installed by another package
         return None
     guesses = [
         (codecs.lookup(each["encoding"]).name, each["confidence"])

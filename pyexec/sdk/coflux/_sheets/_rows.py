@@ -1,7 +1,7 @@
 """File.rows(): chooses a reader, applies the types, and logs the warnings.
 
-A fault of the file is a plain ValueError with one sentence, because the desk shows exactly that
-class to the sender. A fault of the call is a TypeError or a LookupError, which it does not show.
+A problem in the file is a plain ValueError with one sentence, because the desk shows exactly that
+class to the sender. A problem in the call is a TypeError or a LookupError, which it does not show.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ def rows(
         magic = file.read(4)
     if magic == _COMPOUND_FILE:
         raise ValueError(
-            f"{path.name} has the old format of Excel, or a password: save it as .xlsx without a"
-            " password, or as .csv."
+            f"{path.name} is in the old Excel format or is password-protected: save it as .xlsx"
+            " without a password, or as .csv."
         )
     if magic == _ZIP:
         _require_openpyxl(path.name)
@@ -76,9 +76,9 @@ def _require_openpyxl(name: str) -> None:
     try:
         __import__("openpyxl")
     except ImportError:
-        # Names the package, not the extra: nodes bring their own coflux, which pip does not know.
+        # Names the package, not the extra: nodes provide their own coflux, which pip does not know.
         raise ImportError(
-            f"{name} is a workbook, and rows() reads these with the package openpyxl: add it to the"
-            " project's requirements and deploy again, or run 'pip install openpyxl' for the"
+            f"{name} is a workbook, and rows() needs the openpyxl package to read it: add it to"
+            " the project's requirements and deploy again, or run 'pip install openpyxl' for the"
             " Python that runs the tasks"
         ) from None

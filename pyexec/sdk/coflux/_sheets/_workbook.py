@@ -61,7 +61,7 @@ def _parsing(name: str) -> Iterator[None]:
 def _matching_sheets(
     name: str, book: Workbook, headings: Headings, wanted: str | None, hidden: bool | None
 ) -> list[Sheet]:
-    """Returns the sheets that may be read and have the headings, or raises the reason for none."""
+    """Returns the sheets that may be read and have the headings, or raises if there are none."""
     uncalculated = []
 
     def matches(sheet: Sheet) -> bool:
@@ -167,8 +167,7 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
     # Rows with a number merged in from above.
     repeated: dict[str, list[int]] = {column: [] for column in positions}
     for number, row in rows:
-        # A row needs a value of its own, or a record that is merged over two rows would count
-        # twice.
+        # A row needs its own value, or a record that is merged over two rows would count twice.
         is_empty = all(
             value is UNCALCULATED and position not in positions.values()
             for position, value in row.items()

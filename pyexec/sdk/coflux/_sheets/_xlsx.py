@@ -213,7 +213,7 @@ class Workbook:
             return
         starts, ancestors, inside, children = opening.split(), list[Element](), None, 0
         with self._archive.open(self._parts[part]) as file:
-            _refuse_dtd(file.read(4096))
+            _reject_dtd(file.read(4096))
             file.seek(0)
             for event, element in ElementTree.iterparse(file, ("start", "end")):
                 if inside is None:
@@ -237,7 +237,7 @@ class Workbook:
                     raise ValueError("an XML element has too many children")
 
 
-def _refuse_dtd(start: bytes) -> None:
+def _reject_dtd(start: bytes) -> None:
     """Raises unless the root element comes first. A DTD's entities could exceed MAX_UNPACKED."""
     seen: list[str] = []
     parser = expat.ParserCreate()

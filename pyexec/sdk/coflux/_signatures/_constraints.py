@@ -34,7 +34,7 @@ def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
         elif isinstance(item, range) and item.step == 1 and kind == "integer":
             found.update(minimum=item.start, maximum=item.stop - 1)
         elif type(item).__module__.partition(".")[0] in ("pydantic", "annotated_types"):
-            found.update(_of_library(item, names))
+            found.update(_library_keywords(item, names))
     limits = {keyword: found.pop(keyword) for keyword in names.values() if keyword in found}
     if limits:
         found["limits"] = {
@@ -58,7 +58,7 @@ def _number(limit: Any) -> float | None:
     return int(number) if number.is_integer() and type(limit) is not float else number
 
 
-def _of_library(item: Any, names: dict[str, str]) -> dict[str, Any]:
+def _library_keywords(item: Any, names: dict[str, str]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for part in (item, *getattr(item, "metadata", ())):
         for name, keyword in names.items():

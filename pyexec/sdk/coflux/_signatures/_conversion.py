@@ -64,8 +64,8 @@ def convert(
                 raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
             shown = annotation.__name__ if isinstance(annotation, type) else annotation
             raise TypeError(
-                f"{function}() was given {arguments[index]!r} for '{name}', which cannot become"
-                f" {shown}: {exc}"
+                f"{function}() was given {arguments[index]!r} for '{name}', which cannot be"
+                f" converted to {shown}: {exc}"
             ) from exc
     return converted
 
@@ -73,18 +73,18 @@ def convert(
 def _value(value: Any, annotation: Any) -> Any:
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated and "coflux._files" in sys.modules:
-        made = _value(value, parts[0])
-        sys.modules["coflux._files"].check(made, parts[1:])
-        return made
+        result = _value(value, parts[0])
+        sys.modules["coflux._files"].check(result, parts[1:])
+        return result
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         return _value(value, parts[0] if parts else annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):
         return _one_of(value, parts)
     if origin is tuple and isinstance(value, (list, tuple)):
-        of = parts[:1] * len(value) if parts[1:] == (...,) else parts
+        item_types = parts[:1] * len(value) if parts[1:] == (...,) else parts
         return (
-            tuple(_value(item, kind) for item, kind in zip(value, of))
-            if len(of) == len(value)
+            tuple(_value(item, kind) for item, kind in zip(value, item_types))
+            if len(item_types) == len(value)
             else tuple(value)
         )
     if origin in _CONTAINERS and isinstance(value, list):
@@ -96,7 +96,7 @@ def _value(value: Any, annotation: Any) -> Any:
         )
         converted = {keyed(key): _value(item, parts[1]) for key, item in value.items()}
         if len(converted) < len(value):
-            raise ValueError("several of its keys mean the same")
+            raise ValueError("several of its keys are equal after conversion")
         return converted
     return (
         _instance(value, annotation) if isinstance(annotation, type) and origin is None else value
@@ -110,12 +110,12 @@ def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
     raised: Exception | None = None
     for kind in kinds:
         try:
-            made = _value(value, kind)
+            result = _value(value, kind)
         except Exception as exc:
             raised = exc
             continue
-        if made is not value:
-            return made
+        if result is not value:
+            return result
     if raised is not None and value is not None:
         raise raised
     return value
@@ -124,16 +124,16 @@ def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
 def _instance(value: Any, kind: type[Any]) -> Any:
     if type(value) is kind or value is None:
         return value
-    if kind in _of("coflux._files", "File"):
-        if _is(type(value), "coflux._assets", "Asset"):
+    if kind in _loaded_types("coflux._files", "File"):
+        if _is_subclass(type(value), "coflux._assets", "Asset"):
             return sys.modules["coflux._files"].fetch(value)
         # A string must never select a file on the node.
         raise ValueError(
-            "it is no file that was sent along. Give the file itself, or File(path) in Python"
+            "it is not an uploaded file. Pass the file itself, or File(path) in Python"
         )
     if hasattr(kind, "model_validate"):  # pydantic
         return kind.model_validate(value)
-    if _is(kind, "enum", "Enum"):
+    if _is_subclass(kind, "enum", "Enum"):
         return kind[value] if isinstance(value, str) and value in kind.__members__ else kind(value)
     if isinstance(value, dict) and (
         hasattr(kind, "__dataclass_fields__") or hasattr(kind, "_fields")
@@ -150,30 +150,32 @@ def _instance(value: Any, kind: type[Any]) -> Any:
                 *value[len(kind._fields) :],
             )
     if isinstance(value, str):
-        if kind in _of("datetime", "datetime", "date", "time"):
+        if kind in _loaded_types("datetime", "datetime", "date", "time"):
             return _wire.parse_temporal(value, kind)
-        if _is(kind, "pathlib", "PurePath") or kind in (
-            *_of("decimal", "Decimal"),
-            *_of("uuid", "UUID"),
+        if _is_subclass(kind, "pathlib", "PurePath") or kind in (
+            *_loaded_types("decimal", "Decimal"),
+            *_loaded_types("uuid", "UUID"),
         ):
             return kind(value)
     if type(value) in (int, float):
-        if kind is float or kind is int and value == int(value):  # JSON does not tell 4.0 from 4
+        if (
+            kind is float or kind is int and value == int(value)
+        ):  # JSON does not distinguish 4.0 and 4
             return kind(value)
-        if kind in _of("decimal", "Decimal"):
+        if kind in _loaded_types("decimal", "Decimal"):
             return kind(str(value))
-        if kind in _of("datetime", "timedelta"):
+        if kind in _loaded_types("datetime", "timedelta"):
             return kind(seconds=value)
     if isinstance(value, list) and kind in (set, frozenset, tuple):
         return kind(value)
     return value
 
 
-def _of(module: str, *names: str) -> list[Any]:
+def _loaded_types(module: str, *names: str) -> list[Any]:
     """Returns types of a module, or [] if it is not loaded."""
     imported = sys.modules.get(module)
     return [] if imported is None else [getattr(imported, name) for name in names]
 
 
-def _is(kind: type[Any], module: str, name: str) -> bool:
-    return any(issubclass(kind, found) for found in _of(module, name))
+def _is_subclass(kind: type[Any], module: str, name: str) -> bool:
+    return any(issubclass(kind, found) for found in _loaded_types(module, name))

@@ -90,7 +90,7 @@ def new_rows(
 ) -> Trigger:
     """Starts a workflow for each new row of a table: `@workflow(on=new_rows(connect, "orders"))`.
 
-    The first parameter of the workflow gets the row as a dict. Rows are found even if their
+    The workflow's first parameter receives the row as a dict. Rows are found even if their
     transactions commit out of order, within `lookback` and 100,000 later rows.
 
     connect: a function that returns a new DB-API connection. Each poll calls it, only reads, and
@@ -99,13 +99,14 @@ def new_rows(
     order_by: an indexed column that grows with each insert: a number or a timestamp.
     key: further columns that identify a row, if `order_by` alone does not. They must not change.
     lookback: how long a transaction may take from the insert to the commit.
-    max_per_poll: the max number of rows that one poll delivers. The next polls deliver the rest.
+    max_per_poll: the maximum number of rows that one poll delivers. The next polls deliver the
+        rest.
     every: the polling interval.
     timeout: the time after which a poll fails.
-    batch: True gives one run a list of all rows of a poll, and a number limits the list's length.
-    existing: whether the rows that are there at the first poll get runs, too.
-    requires: tags of the nodes that can reach the database; by default, those of the workflow.
-    secrets: names of secrets that `connect` finds in os.environ.
+    batch: True passes all rows of a poll to one run, as a list; a number limits the list's length.
+    existing: whether rows that already exist at the first poll also start runs.
+    requires: tags of the nodes that can reach the database; by default, the workflow's tags.
+    secrets: names of secrets to provide to `connect` in os.environ.
     name: as for `new_files`.
     expect: as for `new_files`.
     """
@@ -115,12 +116,14 @@ def new_rows(
         )
     query = source.strip().rstrip(";").rstrip() if isinstance(source, str) else ""
     if not re.fullmatch(_TABLE, query) and not re.search(r"\bselect\b", query, re.IGNORECASE):
-        raise ValueError(f"source is the name of a table or a SELECT statement, not {source!r}")
+        raise ValueError(
+            f"source must be the name of a table or a SELECT statement, not {source!r}"
+        )
     for column in (order_by, *names(key)):
         if not isinstance(column, str) or not re.fullmatch(_NAME, column):
             raise ValueError(f"order_by and key take plain column names, not {column!r}")
     if not isinstance(max_per_poll, int) or not 1 <= max_per_poll <= 50_000:
-        raise ValueError(f"max_per_poll is a number from 1 to 50,000, not {max_per_poll!r}")
+        raise ValueError(f"max_per_poll must be a number from 1 to 50,000, not {max_per_poll!r}")
     spec = _Spec(
         query,
         order_by,
@@ -160,7 +163,7 @@ class _Spec(NamedTuple):
         """The table's name. For a query, it is the first one that the query reads from."""
         if re.fullmatch(_TABLE, self.source):
             return self.source
-        # Comments and strings are no SQL, and the FROM in extract(year from day) names no table.
+        # Comments and strings are not SQL, and the FROM in extract(year from day) names no table.
         text = re.sub(
             r"(?is)--[^\n]*|/\*.*?\*/|'[^']*'|\b(extract|substring|trim)\s*\([^()]*\)",
             " ",
@@ -518,6 +521,6 @@ def _driver(cursor: object) -> tuple[str, str]:
                 return module.partition(".")[0], paramstyle
             module = module.rpartition(".")[0]
     raise TypeError(
-        f"connect has to return a DB-API connection, but the module of {type(cursor)} has no"
+        f"connect must return a DB-API connection, but the module of {type(cursor)} has no"
         " paramstyle"
     )

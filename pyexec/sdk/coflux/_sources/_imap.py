@@ -2,7 +2,7 @@
 
 The position is the last UID. UIDs are valid only for one UIDVALIDITY of one folder (RFC 9051,
 2.3.1.1), so the state also has a fingerprint of each mail. When the UIDs become invalid, the
-trigger reads the folder from its start, and each fingerprint excuses one mail from its run.
+trigger reads the folder from its start, and each fingerprint suppresses the run of one email.
 """
 
 from __future__ import annotations
@@ -54,11 +54,11 @@ class _Summary(NamedTuple):
 
 
 def poll(account: Account, state: dict[str, Any]) -> list[Any]:
-    """Returns the new mails. It changes the state only if it succeeds."""
+    """Returns the new emails. It changes the state only if it succeeds."""
     if state and "mailbox" not in state and list(state) != ["uid"]:
         raise ValueError(
             "this trigger has the state of another function. Undo the change, or start over with"
-            " 'coflux triggers forget', after which the existing mails get"
+            " 'coflux triggers forget', after which the existing emails get"
             f" {'runs' if account.existing else 'no runs'}"
         )
     deadline = time.monotonic() + account.timeout / 3  # storing the files takes time, too
@@ -69,10 +69,10 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
     if progress.too_old:
         found.append(
             Skipped(
-                f"the mails in {account.folder} have new UIDs, and {progress.too_old} of them,"
-                f" dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC or earlier, are too old for the"
-                " trigger to know whether they had a run. They got none now. If one needs a run,"
-                " forward it to this mailbox"
+                f"the emails in {account.folder} have new UIDs, and {progress.too_old} of them,"
+                f" dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC or earlier, are too old for"
+                " the trigger to know whether they had a run. They got none now. If one needs a"
+                " run, forward it to this mailbox"
             )
         )
     state.clear()
@@ -152,7 +152,7 @@ def _read_one(
         raw = folder.download(uid) if raw is None else raw
         try:
             result = _mime.parse(raw, summary.received)
-        except OSError as exc:  # a full disk is no fault of the mail
+        except OSError as exc:  # a full disk is not the email's fault
             raise RuntimeError(f"the attachments cannot be written: {exc}") from exc
         except Exception as exc:  # the email package raises many types for malformed input
             result = Skipped(
@@ -184,7 +184,7 @@ class _Progress:
         self.mailbox = [account.user, account.folder, account.host, folder.validity]
         self.started: int = state.get("started", int(time.time()))
         self.uid: int = state.get("uid", 0)
-        # Mails up to this UID were there before the trigger, and are only fingerprinted.
+        # Emails up to this UID were there before the trigger, and are only fingerprinted.
         self.skip_to: int = state.get("skip_to", 0)
         self.failed: dict[int, int] = state.get("failed", {})  # attempts by UID
         # Fingerprints since the UIDs last changed, and those from before that no mail has claimed.
@@ -203,7 +203,7 @@ class _Progress:
         elif state["mailbox"] != self.mailbox:
             log_warning(
                 "the folder or its UIDVALIDITY has changed: it is read again, and only unknown"
-                " mails get runs"
+                " emails get runs"
             )
             other_folder = state["mailbox"][:2] != self.mailbox[:2]
             if self.uid < self.skip_to or other_folder and not account.existing:
@@ -311,7 +311,7 @@ def _login(connection: imaplib.IMAP4, account: Account, secret: str) -> None:
         connection.login(_quote(account.user), secret)
     else:
         raise imaplib.IMAP4.error(
-            "it does not offer AUTH=PLAIN, so the user and password have to be printable ASCII"
+            "it does not offer AUTH=PLAIN, so the user and password must be printable ASCII"
         )
 
 
@@ -340,7 +340,7 @@ class _Folder:
         validity = connection.response("UIDVALIDITY")[1][-1]
         if validity is None:
             raise ValueError(
-                f"the server reports no UIDVALIDITY for {name}, so its mails cannot be tracked"
+                f"the server reports no UIDVALIDITY for {name}, so its emails cannot be tracked"
             )
         self.validity = int(validity)
 
@@ -350,7 +350,7 @@ class _Folder:
     def uids_after(self, last: int) -> list[int]:
         """Returns the lowest UIDs above the last one, in order."""
         for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
-            # Each range starts at 1, because deletions renumber the mails between two commands.
+            # Each range starts at 1, because deletions renumber the messages between two commands.
             within = f"1:{end} " if end < self._count else ""
             # n:* matches the newest mail even if its UID is below n.
             if uids := sorted(

@@ -34,34 +34,35 @@ def new_mail(
     name: str | None = None,
     expect: str | None = None,
 ) -> Trigger:
-    """Starts a workflow for each new mail in an IMAP folder.
+    """Starts a workflow for each new email in an IMAP folder.
 
-    The first parameter of the workflow gets a `Mail`. The trigger verifies the server's certificate
-    before it logs in, and changes nothing in the mailbox: mails stay unread. A mail that is broken
-    or too large gets a failed run.
+    The workflow's first parameter receives a `Mail`. The trigger verifies the server's certificate
+    before it logs in, and changes nothing in the mailbox: emails stay unread. An email that is
+    malformed or too large gets a failed run.
 
     host: the name of the IMAP server.
     user: the login name.
-    password_secret: the name of the secret that has the password.
+    password_secret: the name of the secret that contains the password.
     oauth_token: instead of a password, a function that returns an OAuth 2.0 access token.
     folder: the folder to watch.
     port: by default 993, or 143 with `starttls`.
     starttls: connect without TLS and upgrade the connection before the login.
     ca_file: the absolute path of a PEM file with the certificate authorities to trust, instead of
-        those of the system.
-    max_size: the max size of a mail in bytes, as the server stores it.
+        the system's.
+    max_size: the maximum size of an email in bytes, as the server stores it.
     every: the polling interval.
     timeout: the time after which a poll fails.
-    batch: True gives one run a list of all mails of a poll, and a number limits the list's length.
-    existing: whether the mails that are there at the first poll get runs, too.
-    requires: tags of the nodes that can reach the server; by default, those of the workflow.
-    secrets: names of secrets that `oauth_token` finds in os.environ.
+    batch: True passes all emails of a poll to one run, as a list; a number limits the list's
+        length.
+    existing: whether emails that already exist at the first poll also start runs.
+    requires: tags of the nodes that can reach the server; by default, the workflow's tags.
+    secrets: names of secrets to provide to `oauth_token` in os.environ.
     name: as for `new_files`.
     expect: as for `new_files`.
     """
     if not isinstance(host, str) or not host or "/" in host or host.count(":") == 1:
         raise ValueError(
-            f'host is a name such as "imap.example.com", not {host!r}. The port goes into port='
+            f'host must be a name such as "imap.example.com", not {host!r}. Pass the port as port='
         )
     for option, value in (("user", user), ("folder", folder)):
         if not isinstance(value, str) or not value or min(value) < " ":
@@ -73,18 +74,23 @@ def new_mail(
     ):
         # The value may be the password itself, so the message does not repeat it.
         raise ValueError(
-            'password_secret is the name of a secret, such as "MAIL_PASSWORD", not the password'
+            'password_secret must be the name of a secret, such as "MAIL_PASSWORD", not the'
+            " password"
         )
     if oauth_token is not None and not callable(oauth_token):
-        raise TypeError("oauth_token is a function that returns a token, because tokens expire")
+        raise TypeError(
+            "oauth_token must be a function that returns a token, because tokens expire"
+        )
     ca_path = None if ca_file is None else os.path.expanduser(ca_file)
     if ca_path is not None and not os.path.isabs(ca_path):
         raise ValueError(
-            "ca_file has to be an absolute path. Beside the module, it is Path(__file__).parent /"
-            f" {ca_path!r}"
+            "ca_file must be an absolute path. For a file next to the module, use"
+            f" Path(__file__).parent / {ca_path!r}"
         )
     if not isinstance(max_size, int) or max_size < 1:
-        raise ValueError(f"max_size is a number of bytes, such as 50_000_000, not {max_size!r}")
+        raise ValueError(
+            f"max_size must be a number of bytes, such as 50_000_000, not {max_size!r}"
+        )
     account = Account(
         host,
         port or (143 if starttls else 993),

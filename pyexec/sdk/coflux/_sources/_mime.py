@@ -60,7 +60,7 @@ class _Policy(email.policy.EmailPolicy):  # type: ignore[type-arg,unused-ignore]
         for parse in (self.header_factory, _UNSTRUCTURED):
             try:
                 return parse(name, value)
-            except Exception:  # a malformed header must not cost the attachments
+            except Exception:  # a malformed header must not lose the attachments
                 continue
         return _UNSTRUCTURED(name, value.replace("=?", "= ?"))
 
@@ -234,7 +234,7 @@ def describe(headers: bytes) -> str:
 
 
 def _file_name(part: Any, taken: set[str]) -> str:
-    """Returns a name that stays in its directory, is no option or hidden file, and is not taken."""
+    """Returns an unused name that stays in its directory and is not an option or hidden file."""
     name = unicodedata.normalize("NFC", _clean(part.get_filename() or ""))
     name = re.split(r"[/\\]", name)[-1]
     name = "".join(

@@ -1,6 +1,4 @@
-"""A fake engine at the other end of the pipes: it notes what it is told and answers what the test
-wants.
-"""
+"""A fake engine that records the messages it receives and sends the replies a test configures."""
 
 import json
 import os
@@ -19,8 +17,8 @@ class Refusal(Exception):
 
 
 class EngineTest(unittest.TestCase):
-    """self.answers maps a method to a function of its params; self.said is every message, without
-    the execution's id.
+    """self.handlers maps a method to a function of its params. self.received has every message,
+    without the execution id.
     """
 
     def setUp(self):
@@ -30,8 +28,8 @@ class EngineTest(unittest.TestCase):
         self.channel = Channel(read, write)
         self.directory = tempfile.TemporaryDirectory()
         self.context = Context(self.channel, "R:1:1", self.directory.name)
-        self.said = []
-        self.answers = {"submit_execution": self.submitted, "cancel": lambda params: {}}
+        self.received = []
+        self.handlers = {"submit_execution": self.submitted, "cancel": lambda params: {}}
         self.children = 0
         _context.enter(self.context)
         self.thread = threading.Thread(target=self.serve)
@@ -50,11 +48,11 @@ class EngineTest(unittest.TestCase):
             message = json.loads(line)
             params = message["params"]
             assert params.pop("execution_id") == "R:1:1"
-            self.said.append((message["method"], params))
+            self.received.append((message["method"], params))
             if "id" in message:
                 reply = {"id": message["id"], "result": None}
                 try:
-                    reply["result"] = self.answers[message["method"]](params)
+                    reply["result"] = self.handlers[message["method"]](params)
                 except Refusal as refusal:
                     reply["error"] = refusal.reply
                 self.out.write(json.dumps(reply).encode() + b"\n")
@@ -69,10 +67,10 @@ class EngineTest(unittest.TestCase):
         }
 
     def sent(self, method):
-        """What was said under the method so far; notifications sent before are in it."""
-        self.answers["flush"] = lambda params: None
+        """Returns the params of the messages sent so far with this method."""
+        self.handlers["flush"] = lambda params: None
         self.context.ask("flush", {})
-        return [params for name, params in self.said if name == method]
+        return [params for name, params in self.received if name == method]
 
 
 def outcome(winner=0, value=None, **other):
