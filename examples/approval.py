@@ -1,13 +1,20 @@
-"""Pays small refunds at once, and asks a person about large ones.
+"""Pays small refunds immediately, and asks for approval of large ones.
 
     coflux dev --nodes 3 --path examples --run approval refund Joe 250
 
-Answer on the terminal, or on the page of any node. Meanwhile the workflow uses no slot, for days if need be.
+Answer in the terminal, or in the web UI of any node. The workflow holds no slot while it waits,
+even for days.
 """
 
 from coflux import InputDismissed, Prompt, task, workflow
 
-approve = Prompt("Refund **{amount} €** to {customer}?", bool, title="Refund", actions=("Decide", "Forward"), reuse_answer=False)
+approve = Prompt(
+    "Refund **{amount} €** to {customer}?",
+    bool,
+    title="Refund",
+    actions=("Decide", "Forward"),
+    reuse_answer=False,
+)
 
 
 @task(retries=3)

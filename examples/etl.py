@@ -1,4 +1,6 @@
-"""Cleans the sales of several shops side by side, and draws a chart. It needs pandas and matplotlib.
+"""Cleans the sales of several shops in parallel and plots them. Requires pandas and matplotlib.
+
+To try it:
 
     coflux dev --nodes 3 --path examples --repo etl
     coflux submit etl/report 6                  # from another terminal
@@ -14,7 +16,7 @@ from coflux import Asset, asset, task, workflow
 
 @task(retries=3, cache=3600)
 def extract(shop: int) -> pd.DataFrame:
-    """Stands for a download: the sales of a year, with some gaps and refunds."""
+    """Simulates a download: a year of sales, with some gaps and refunds."""
     random = np.random.default_rng(shop)
     days = pd.date_range("2026-01-01", "2026-12-31")
     sales = random.normal(100 + 10 * shop, 30, len(days)).round(2)

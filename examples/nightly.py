@@ -1,8 +1,10 @@
-"""Counts the files of a directory every night at two, whichever machine is off.
+"""Counts the files in some directories every night at 2:00, even if a machine is down.
+
+To try it:
 
     coflux-node --path examples --repo nightly
     coflux schedules list                       # from another terminal
-    coflux schedules run nightly/count          # without waiting for the night
+    coflux schedules run nightly/count          # run it now
 """
 
 import os
@@ -18,5 +20,5 @@ def files(directory: str) -> int:
 @workflow(schedule="0 2 * * *", timezone="Europe/Berlin", catch_up="6h")
 def count(directories: list[str] = ["/etc", "/usr/share/doc"]):
     counts = dict(zip(directories, files.map(directories)))
-    print("files at", scheduled_time() or "no special time", counts)
+    print("files at", scheduled_time() or "an unscheduled time", counts)
     return counts

@@ -1,9 +1,10 @@
-"""Handles an order in steps that must not be lost, and undoes them if one fails.
+"""Processes an order in durable steps, and undoes them if one fails.
 
     coflux dev --nodes 3 --path examples --repo order
     coflux submit order/place chair 4           # from another terminal
 
-While it runs, end a node with kill -9: the order goes on where it was, on another one. The card for a sofa has expired.
+While it runs, stop a node with kill -9: the order resumes on another node. Order a sofa to see the
+payment fail.
 """
 
 import time
@@ -22,7 +23,8 @@ def release(reservation: str):
     print("back on the shelf:", reservation)
 
 
-@task(restart=False)  # if its node is lost, nobody knows whether the card was charged, so it is not tried again
+# If the node is lost, the card may already have been charged, so the task is not restarted.
+@task(restart=False)
 def charge(reservation: str):
     time.sleep(2)
     if "sofa" in reservation:

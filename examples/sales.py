@@ -1,4 +1,4 @@
-"""Asks every store for its sales, all at once. Each call runs in a process of its own, on any machine of the mesh."""
+"""Fetches the sales of all stores in parallel. Each call runs in its own process, on any node."""
 
 import random
 

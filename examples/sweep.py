@@ -1,4 +1,6 @@
-"""Looks for the best settings of a model, trying all of them side by side. It needs scikit-learn.
+"""Finds a model's best hyperparameters with a parallel grid search. Requires scikit-learn.
+
+To try it:
 
     coflux dev --nodes 3 --path examples --run sweep best
 """
@@ -14,7 +16,7 @@ from sklearn.svm import SVC
 from coflux import task, workflow
 
 
-@task(cache=True)  # a larger sweep later computes only what is new
+@task(cache=True)  # a later, larger sweep computes only the new points
 def accuracy(c: float, gamma: float) -> float:
     measurements, diagnoses = load_breast_cancer(return_X_y=True)
     model = make_pipeline(StandardScaler(), SVC(C=c, gamma=gamma))

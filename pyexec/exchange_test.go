@@ -277,7 +277,7 @@ func TestExchange(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			play, _ := filepath.Abs("testdata/play.py")
+			play, _ := filepath.Abs("testdata/scripted_adapter.py")
 			e := newEngine(t, func(c *Config) {
 				c.Adapter, c.Warm, c.Modules = []string{python, play, abs}, 0, []string{"m"}
 			})

@@ -31,7 +31,7 @@ func TestFilesOfValues(t *testing.T) {
 	if python == "" {
 		python = "python3"
 	}
-	adapter, err := filepath.Abs("testdata/carry.py")
+	adapter, err := filepath.Abs("testdata/file_adapter.py")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func TestSuspensionIsAnswered(t *testing.T) { eachWay(t, suspensionIsAnswered) }
 func suspensionIsAnswered(t *testing.T, way func(*Config)) {
 	e := newEngine(t, way)
 	file := filepath.Join(t.TempDir(), "answered")
-	if h := e.run("hears_of_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 good night" {
+	if h := e.run("records_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 good night" {
 		t.Error(h.summary(), h.logs)
 	}
 	if _, err := os.Stat(file); err != nil {

@@ -65,7 +65,7 @@ func unseenFilesAreTold(t *testing.T, way func(*Config)) {
 		{"nowhere", "exists", ""},
 		{"/nowhere", "glob", ""},
 	} {
-		h := e.run("look_for", c.path, c.how)
+		h := e.run("look_up_path", c.path, c.how)
 		said := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool {
 			return !strings.Contains(line, "found nothing") && !strings.Contains(line, "Relative paths")
 		})

@@ -1,4 +1,4 @@
-"""A first workflow: change it and submit it again, the nodes use the new code."""
+"""A first workflow. Edit it and submit it again: the nodes pick up the new code."""
 
 import time
 

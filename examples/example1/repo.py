@@ -1,8 +1,10 @@
 from coflux import task, workflow
 
+
 @task()
 def build_greeting(name):
     return f"Hello, {name}!"
+
 
 @workflow()
 def my_workflow(name):

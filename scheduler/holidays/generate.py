@@ -1,7 +1,10 @@
-"""Writes holidays.tsv.gz from the Python package `holidays`. Run it before a release: pip install -U holidays && python generate.py
+"""Writes holidays.tsv.gz from the Python package `holidays`.
 
-The first line names the source. A line that begins with `=` begins a place: code, name, weekend (0 = Sunday), last year. Its days follow: date,
-`f` for free or `w` for working, name. A region lists only what differs from its country, with `-` for a day that it does not have.
+Run it before a release: pip install -U holidays && python generate.py
+
+The first line names the source. A line that starts with `=` starts a country or region: code, name,
+weekend (0 = Sunday), last year. Its days follow: date, `f` for free or `w` for working, name. A
+region lists only its differences from the country, with `-` for a day that it does not observe.
 """
 
 from __future__ import annotations
@@ -17,10 +20,11 @@ from typing import Any
 import holidays
 from holidays.registry import COUNTRIES, FINANCIAL
 
-# The package knows the holidays of the Hindu calendar until 2035, and leaves them out of later years.
+# The package has the holidays of the Hindu calendar only until 2035.
 FIRST, LAST = 2025, 2035
 
-# Hong Kong's default category has only the statutory holidays. Banks and offices close on the general ones.
+# Hong Kong's default category has only the statutory holidays. Banks and offices close on the
+# general ones.
 EXTRA_CATEGORIES = {"HK": ["optional"]}
 
 Days = dict[date, tuple[str, str]]
@@ -28,20 +32,38 @@ Days = dict[date, tuple[str, str]]
 
 def load(kind: Any, region: str | None) -> tuple[Any, Days]:
     language = "en_US" if "en_US" in kind.supported_languages else None
-    # De facto holidays, such as Christmas Eve in Sweden, are free by law without being called public holidays.
-    wanted = [kind.default_category, "de_facto", *EXTRA_CATEGORIES.get(getattr(kind, "country", ""), [])]
+    # De facto holidays, such as Christmas Eve in Sweden, are days off by law without being called
+    # public holidays.
+    wanted = [
+        kind.default_category,
+        "de_facto",
+        *EXTRA_CATEGORIES.get(getattr(kind, "country", ""), []),
+    ]
     categories = [category for category in wanted if category in kind.supported_categories]
-    place = kind(subdiv=region, years=range(FIRST, min(LAST, kind.end_year) + 1), language=language, categories=categories)
-    days = {day: ("w", "") for day in place.weekend_workdays} | {day: ("f", name) for day, name in place.items()}
+    place = kind(
+        subdiv=region,
+        years=range(FIRST, min(LAST, kind.end_year) + 1),
+        language=language,
+        categories=categories,
+    )
+    days = {day: ("w", "") for day in place.weekend_workdays} | {
+        day: ("f", name) for day, name in place.items()
+    }
     return place, {day: what for day, what in days.items() if FIRST <= day.year <= LAST}
 
 
-def section(code: str, name: str, place: Any, days: Days, above: Days) -> Iterator[str]:
+def section(code: str, name: str, place: Any, days: Days, parent: Days) -> Iterator[str]:
     last = min(LAST, place.end_year)
-    weekend = "".join(sorted(str(date(last, 6, day).isoweekday() % 7) for day in range(1, 8) if place.is_weekend(date(last, 6, day))))
+    weekend = "".join(
+        sorted(
+            str(date(last, 6, day).isoweekday() % 7)
+            for day in range(1, 8)
+            if place.is_weekend(date(last, 6, day))
+        )
+    )
     yield f"={code}\t{name}\t{weekend}\t{last}"
-    for day in sorted(days.keys() | above.keys()):
-        if days.get(day) != above.get(day):
+    for day in sorted(days.keys() | parent.keys()):
+        if days.get(day) != parent.get(day):
             yield "\t".join((day.isoformat(), *days.get(day, ("-", ""))))
 
 
@@ -49,14 +71,30 @@ def lines() -> Iterator[str]:
     yield f"holidays {holidays.__version__}"
     for class_name, code, *_ in [*COUNTRIES.values(), *FINANCIAL.values()]:
         kind = getattr(holidays, class_name).get_entity()
-        name = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", class_name).replace(" And ", " and ").replace(" Of ", " of ").replace(" The ", " the ")
+        name = (
+            re.sub(r"(?<=[a-z])(?=[A-Z])", " ", class_name)
+            .replace(" And ", " and ")
+            .replace(" Of ", " of ")
+            .replace(" The ", " the ")
+        )
         country, days = load(kind, None)
         yield from section(code, name, country, days, {})
         for region in kind.subdivisions:
-            known_as = max((alias for alias, of in kind.subdivisions_aliases.items() if of == region), key=len, default=region)
-            yield from section(f"{code}-{region.upper().replace(' ', '-')}", f"{name}, {known_as}", *load(kind, region), days)
+            known_as = max(
+                (alias for alias, target in kind.subdivisions_aliases.items() if target == region),
+                key=len,
+                default=region,
+            )
+            yield from section(
+                f"{code}-{region.upper().replace(' ', '-')}",
+                f"{name}, {known_as}",
+                *load(kind, region),
+                days,
+            )
 
 
 if __name__ == "__main__":
-    warnings.simplefilter("error", UserWarning)  # the package warns of years that it does not know
-    Path(__file__).with_name("holidays.tsv.gz").write_bytes(gzip.compress("\n".join(lines()).encode(), mtime=0))
+    warnings.simplefilter("error", UserWarning)  # it warns about unsupported years
+    Path(__file__).with_name("holidays.tsv.gz").write_bytes(
+        gzip.compress("\n".join(lines()).encode(), mtime=0)
+    )

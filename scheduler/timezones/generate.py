@@ -18,4 +18,8 @@ if __name__ == "__main__":
     with zipfile.ZipFile(Path(__file__).with_name("zoneinfo.zip"), "w") as archive:
         archive.comment = tzdata.IANA_VERSION.encode()
         for name in sorted((package / "zones").read_text().split()):
-            archive.writestr(zipfile.ZipInfo(name), (package / "zoneinfo" / name).read_bytes(), zipfile.ZIP_DEFLATED)
+            archive.writestr(
+                zipfile.ZipInfo(name),
+                (package / "zoneinfo" / name).read_bytes(),
+                zipfile.ZIP_DEFLATED,
+            )

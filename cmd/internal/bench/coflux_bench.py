@@ -65,7 +65,7 @@ def count(items):
 @workflow()
 def streamed(n):
     if (got := count(numbers(n))) != n:
-        raise ValueError(f"{got} of {n} items have come")
+        raise ValueError(f"received {got} of {n} items")
 
 
 @workflow(concurrency={"coflux_bench": 1})

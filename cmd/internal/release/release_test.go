@@ -227,7 +227,7 @@ func TestBackendSaysWhatIsMissing(t *testing.T) {
 		{"build_wheel", t.TempDir(), "but there is no 'go' on PATH: get it with"},
 		{"build_wheel", fakeGo(t, "echo go version go1.9.8 linux/amd64"), "/go is Go 1.9: get it with"},
 		{"build_wheel", fakeGo(t, "echo go version go1.24.4 linux/amd64"), "is Go 1.24 and may not download a newer one (GOTOOLCHAIN=auto"},
-		{"build_wheel", fakeGo(t, "echo go: toolchain not available >&2; exit 1"), "answers 'go: toolchain not available': get it with"},
+		{"build_wheel", fakeGo(t, "echo go: toolchain not available >&2; exit 1"), "printed 'go: toolchain not available': get it with"},
 		{"build_wheel", fakeGo(t, `[ "$1" = version ] && echo go version go1.100.0 linux/amd64`), "could not be built"},
 		{"build_editable", "", "run 'pip install .' after each change"},
 		{"build_sdist", "", "with --wheel"},

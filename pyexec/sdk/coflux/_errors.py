@@ -1,10 +1,14 @@
 """The exceptions that a failed wait raises.
 
-Exception +-- ExecutionError            the callee raised; also of the exception's class, if
- importable +-- ExecutionTerminated       the callee ended without a value or an error of its own |
- +-- ExecutionCancelled |    +-- ExecutionTimeout |    +-- ExecutionAbandoned |    +--
- ExecutionCrashed    its process ended before the function did |    +-- StreamSuperseded    the
- recurrent callee has begun another stream +-- InputDismissed            the user declined to answer
+Exception
+ +-- ExecutionError            the callee raised; also of the exception's class, if importable
+ +-- ExecutionTerminated       the callee ended without a value or an error of its own
+ |    +-- ExecutionCancelled
+ |    +-- ExecutionTimeout
+ |    +-- ExecutionAbandoned
+ |    +-- ExecutionCrashed    its process ended before the function did
+ |    +-- StreamSuperseded    the recurrent callee has begun another stream
+ +-- InputDismissed            the user declined to answer
 """
 
 from __future__ import annotations

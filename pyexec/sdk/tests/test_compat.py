@@ -19,7 +19,7 @@ PROBES = {
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """A load balancer that serves a mesh below /flows, and picks the builds of its server in turn."""
+    """A load balancer that serves a mesh below /flows, and cycles through the server's builds."""
 
     def do_GET(self):
         self.rfile.read(int(self.headers["Content-Length"] or 0))

@@ -158,7 +158,7 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(asyncio.run(main()), [1, 2, 6, 4])
 
     def test_async_call_returns_a_coroutine_only_where_expected(self):
-        """The same call returns a value to synchronous code, and a coroutine to asyncio or await."""
+        """A call returns a value to synchronous code, and a coroutine to asyncio or await."""
         run, loop = asyncio.run, asyncio.new_event_loop()
         self.assertEqual(
             [

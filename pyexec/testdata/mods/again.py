@@ -16,7 +16,7 @@ note = contextvars.ContextVar("note", default="none")
 
 @task(reuse_process=True)
 def act(what="", *args):
-    """Does something, and tells what it has found before that."""
+    """Performs an action, and returns the process state from before it."""
     global calls
     calls += 1
     found = {
@@ -31,11 +31,11 @@ def act(what="", *args):
         "number": random.random(),
     }
     print("call", calls)
-    globals()[f"_{what or 'look'}"](*args)
+    globals()[f"_{what or 'noop'}"](*args)
     return json.dumps(found)
 
 
-def _look():
+def _noop():
     pass
 
 

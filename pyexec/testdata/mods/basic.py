@@ -139,7 +139,7 @@ def endless_raw():
 
 @task()
 def leave_child(how, file):
-    """Starts a process that outlives the body and writes for ever; returns its pid."""
+    """Starts a process that outlives the task and writes forever. Returns its pid."""
     import subprocess
 
     if how == "fork":
@@ -152,7 +152,12 @@ def leave_child(how, file):
             time.sleep(0.001)
         return child
     child = subprocess.Popen(
-        [sys.executable, "-c", "import os, time\nopen(%r, 'w').write(str(os.getpid()))\nwhile True: os.write(1, b'noise' * 100 + b'\\n')" % file],
+        [
+            sys.executable,
+            "-c",
+            "import os, time\nopen(%r, 'w').write(str(os.getpid()))\nwhile True: os.write(1, b'noise' * 100 + b'\\n')"
+            % file,
+        ],
         start_new_session=how == "session",
     )
     while not os.path.exists(file) or not open(file).read():
@@ -162,7 +167,7 @@ def leave_child(how, file):
 
 @task()
 def spawn_children(file):
-    """A sub-process in the group and one in a session of its own, both sleeping, then sleeps itself."""
+    """Starts one sleeping child in its process group and one in a new session, then sleeps."""
     import subprocess
 
     a = subprocess.Popen(["sleep", "1000"])
@@ -255,7 +260,7 @@ def poll():
 
 @task()
 def about():
-    """What a process is, as far as its making decides it."""
+    """Returns the process attributes that depend on how it was started."""
     import ctypes
     import signal
 
@@ -278,7 +283,12 @@ def about():
         "others": len([fd for fd in os.listdir("/proc/self/fd") if int(fd) >= 5]),
         "inheritable": [os.get_inheritable(fd) for fd in range(5)],
         "boot": environ[b"COFLUX_BOOT"].decode(),
-        "streams": [str(sys.__stdin__), str(sys.__stdout__), str(sys.__stderr__), sys.__stdout__.seekable()],
+        "streams": [
+            str(sys.__stdin__),
+            str(sys.__stdout__),
+            str(sys.__stderr__),
+            sys.__stdout__.seekable(),
+        ],
         "collects": __import__("gc").isenabled(),
         "signals": signals,
         "handlers": str(signal.getsignal(signal.SIGINT)),
@@ -302,7 +312,7 @@ def await_(file):
 
 @task()
 def mess(how):
-    """Does something to the working directory; returns its path."""
+    """Modifies the working directory, and returns its path."""
     work = os.getcwd()
     if how == "file":
         open("left", "w").write("secret")
@@ -338,7 +348,7 @@ def mess(how):
 
 @task()
 def dies_with_stray(file):
-    """Starts a process in a session of its own and is killed, before that has got far."""
+    """Starts a process in a new session, and is killed while that is still starting."""
     import signal
     import subprocess
 
@@ -351,7 +361,7 @@ def dies_with_stray(file):
 
 @task()
 def escapes(file, then):
-    """Starts what has neither its group nor its environment: a waiting process with a child, as timeout(1) is, and a daemon."""
+    """Starts a wrapper like timeout(1) and a daemon, outside of its group and environment."""
     import subprocess
 
     code = f"""import os, time
@@ -377,7 +387,7 @@ time.sleep(1000)"""
 
 @task()
 def leaves_work(file, seconds, how):
-    """Returns, or fails, while a thread still works; then an exit handler does."""
+    """Returns or fails while a thread is still running. An exit handler runs afterwards."""
     import atexit
     import threading
 
@@ -394,8 +404,8 @@ def leaves_work(file, seconds, how):
 
 
 @task()
-def hears_of_suspension(file):
-    """Does what coflux.suspend() does, and notes the answer."""
+def records_suspension(file):
+    """Suspends like coflux.suspend(), and creates the file once the reply has arrived."""
     from coflux import _context
 
     print("good night", end="", flush=True)
@@ -408,8 +418,8 @@ def hears_of_suspension(file):
 
 
 @task()
-def look_for(path, how):
-    """Asks for a path in one of the ways that answer with nothing."""
+def look_up_path(path, how):
+    """Looks up a missing path with one of the functions that do not raise."""
     import glob
     import pathlib
 
@@ -450,27 +460,31 @@ def write_files(names, how):
         import threading
 
         os.remove(names[0])
-        threading.Thread(target=lambda: (time.sleep(0.2), open(names[0], "w").write("x" * 2000))).start()
+        threading.Thread(
+            target=lambda: (time.sleep(0.2), open(names[0], "w").write("x" * 2000))
+        ).start()
     try:
         if how == "upload":
             coflux.asset(names[0])
         if how == "download":
             coflux.AssetEntry(names[0], "key", 1, {}).restore()
     except RuntimeError:
-        pass  # the engine of the tests keeps nothing
+        pass  # the test engine stores no blobs
 
 
 @task()
 def temporary(how):
-    """Makes temporary files in several ways; returns where they are."""
+    """Creates temporary files in several ways, and returns their paths."""
     import subprocess
     import tempfile
 
     if how == "python":
         return [tempfile.mkdtemp(), tempfile.mkstemp()[1]]
     if how == "shell":
-        return subprocess.run("mktemp; mktemp -d", shell=True, check=True, capture_output=True, text=True).stdout.split()
+        return subprocess.run(
+            "mktemp; mktemp -d", shell=True, check=True, capture_output=True, text=True
+        ).stdout.split()
     import multiprocessing
 
-    manager = multiprocessing.Manager()  # listens on a socket below the directory for temporary files
+    manager = multiprocessing.Manager()  # listens on a socket in the temporary directory
     return [manager.address] if manager.list([1, 2])[1] == 2 else []

@@ -1,4 +1,4 @@
-"""Bodies that say more than anybody can keep, and bodies that end in odd ways."""
+"""Tasks that flood their output, and tasks that exit in unusual ways."""
 
 import mmap
 import os
@@ -25,7 +25,7 @@ def prints(n):
 
 @workflow()
 def one_line(how, size):
-    """One line of so many bytes; returns what a call made in the middle of it returns."""
+    """Writes one line of size bytes, and returns the result of a call made halfway through."""
     fd = 2 if how == "stderr" else 1
     if how == "print":
         print("x" * (size // 2), end="")
@@ -43,7 +43,7 @@ def one_line(how, size):
 
 @workflow()
 def binary(size):
-    """Bytes that are no text in any encoding, among them all kinds of line ends."""
+    """Writes bytes that are invalid in any encoding, including all kinds of line endings."""
     block = bytes(range(256)) * 4096
     for _ in range(0, size, len(block)):
         write(1, block)
@@ -61,12 +61,12 @@ def by_child(size):
 
 @workflow()
 def flooded(seconds):
-    """Writes to both descriptors as fast as it can while it calls; returns how much and how often."""
-    over, total = time.monotonic() + seconds, [0, 0]
+    """Floods stdout and stderr while making calls. Returns the number of bytes and calls."""
+    deadline, total = time.monotonic() + seconds, [0, 0]
 
     def flood(fd):
         line = (b"y" * 1023 + b"\n") * 64
-        while time.monotonic() < over:
+        while time.monotonic() < deadline:
             write(fd, line)
             total[fd - 1] += len(line)
 
@@ -74,7 +74,7 @@ def flooded(seconds):
     for thread in threads:
         thread.start()
     calls = 0
-    while time.monotonic() < over:
+    while time.monotonic() < deadline:
         echo(calls)
         calls += 1
     for thread in threads:
@@ -84,7 +84,7 @@ def flooded(seconds):
 
 @task()
 def counted(file):
-    """Writes for ever; the first eight bytes of the file count what got out."""
+    """Writes forever, and counts the bytes written in the first eight bytes of the file."""
     with open(file, "r+b") as f:
         count = mmap.mmap(f.fileno(), 8)
     total, block = 0, b"z" * 1023 + b"\n"
@@ -114,7 +114,7 @@ def pong(n):
 
 @task()
 def fork(how):
-    """Forks; the child goes on as its parent would, comes to its end first, and must not be taken for it."""
+    """Forks a child that finishes the task first, and must not be mistaken for the parent."""
     child = os.fork()
     if child == 0:
         if how == "raise":
@@ -128,7 +128,7 @@ def fork(how):
 
 @task()
 def daemon_thread():
-    """Leaves a thread behind that writes for ever."""
+    """Leaves a thread behind that writes forever."""
 
     def talk():
         while True:
@@ -140,7 +140,7 @@ def daemon_thread():
 
 @task()
 def daemon_logger():
-    """Leaves a thread behind that logs for ever."""
+    """Leaves a thread behind that logs forever."""
 
     def talk():
         while True:
@@ -152,7 +152,7 @@ def daemon_logger():
 
 @task()
 def late_thread(file):
-    """Returns while a thread of its has something to do; the process ends after that."""
+    """Returns while a thread is still running. The process exits when the thread is done."""
 
     def write_late():
         time.sleep(0.2)
@@ -194,13 +194,13 @@ def long_message(size):
 
 @task()
 def asked_to_end(directory, how):
-    """A sub-process in its group and itself, which both note that they were asked; stubborn ones go on all the same."""
+    """Records SIGTERM here and in a child in the same group. Stubborn ones keep running."""
     import signal
     import subprocess
 
-    goes = "" if how == "stubborn" else "exit;"
-    # The shell says late that it is ready: the body must be the last.
-    shell = f"trap 'sleep 0.1; echo yes > {directory}/child; {goes}' TERM; echo $$ > {directory}/shell; while :; do sleep 0.01; done"
+    exit_command = "" if how == "stubborn" else "exit;"
+    # The shell reports readiness late, and the task must be ready last.
+    shell = f"trap 'sleep 0.1; echo yes > {directory}/child; {exit_command}' TERM; echo $$ > {directory}/shell; while :; do sleep 0.01; done"
     child = subprocess.Popen(["sh", "-c", shell])
 
     def asked(*_):
@@ -220,12 +220,12 @@ def asked_to_end(directory, how):
         f.write(" ".join(map(str, pids)))
     os.rename(f"{directory}/tmp", f"{directory}/pids")
     while True:
-        time.sleep(0.01)  # Python handles a signal that comes just before a sleep only after that
+        time.sleep(0.01)  # a signal just before a sleep is handled after it
 
 
 @task()
 def leaves_running(directory):
-    """One process in its group and one in a session of its own, which note that they were asked to end, one that soon ends by itself, and a fork."""
+    """Leaves a fork, a short-lived child, and two that record SIGTERM (one in a new session)."""
     import subprocess
 
     pids = [subprocess.Popen(["sleep", "0.05"]).pid, os.fork()]

@@ -1,4 +1,4 @@
-"""Tasks that try what another user's processes must not be able to do."""
+"""Tasks that attempt operations that another user's processes must be denied."""
 
 import json
 import os
@@ -16,24 +16,35 @@ at_import = os.getuid()
 def about():
     status = dict(line.split(":", 1) for line in open("/proc/self/status"))
     secrets = ("COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY")
-    return json.dumps({
-        "uids": [at_import, *os.getresuid()],
-        "gids": [*os.getresgid(), *os.getgroups()],
-        "rights": status["CapPrm"].strip() + status["CapEff"].strip() + status["CapAmb"].strip() + status["CapInh"].strip(),
-        "frozen": status["NoNewPrivs"].strip(),
-        "core": list(resource.getrlimit(resource.RLIMIT_CORE)),
-        "files": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
-        "home": [os.environ.get(name) for name in ("HOME", "USER", "LOGNAME")],
-        "secrets": [name for name in secrets if name in os.environ],
-        "open": sorted(fd for fd in map(int, os.listdir("/proc/self/fd")) if os.path.exists(f"/proc/self/fd/{fd}") and fd > 4),
-        "mode": [oct(os.stat(path).st_mode & 0o777) for path in (os.getcwd(), os.environ["TMPDIR"])],
-        "nice": os.nice(0),
-    })
+    return json.dumps(
+        {
+            "uids": [at_import, *os.getresuid()],
+            "gids": [*os.getresgid(), *os.getgroups()],
+            "rights": status["CapPrm"].strip()
+            + status["CapEff"].strip()
+            + status["CapAmb"].strip()
+            + status["CapInh"].strip(),
+            "frozen": status["NoNewPrivs"].strip(),
+            "core": list(resource.getrlimit(resource.RLIMIT_CORE)),
+            "files": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
+            "home": [os.environ.get(name) for name in ("HOME", "USER", "LOGNAME")],
+            "secrets": [name for name in secrets if name in os.environ],
+            "open": sorted(
+                fd
+                for fd in map(int, os.listdir("/proc/self/fd"))
+                if os.path.exists(f"/proc/self/fd/{fd}") and fd > 4
+            ),
+            "mode": [
+                oct(os.stat(path).st_mode & 0o777) for path in (os.getcwd(), os.environ["TMPDIR"])
+            ],
+            "nice": os.nice(0),
+        }
+    )
 
 
 @task()
 def tries(paths, pids):
-    """What it can do to files, directories and processes that are not its own."""
+    """Returns the operations that succeed on files, directories and processes of others."""
     done = []
 
     def attempt(what, call):
@@ -47,7 +58,9 @@ def tries(paths, pids):
         attempt(f"reads {path}", lambda: os.close(os.open(path, os.O_RDONLY)))
         attempt(f"lists {path}", lambda: os.listdir(path))
         attempt(f"writes {path}", lambda: os.close(os.open(path, os.O_WRONLY)))
-        attempt(f"writes into {path}", lambda: os.close(os.open(os.path.join(path, "new"), os.O_CREAT)))
+        attempt(
+            f"writes into {path}", lambda: os.close(os.open(os.path.join(path, "new"), os.O_CREAT))
+        )
     for pid in pids:
         attempt(f"sees the environment of {pid}", lambda: open(f"/proc/{pid}/environ").read())
         attempt(f"sees the directory of {pid}", lambda: os.readlink(f"/proc/{pid}/cwd"))

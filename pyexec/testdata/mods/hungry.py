@@ -1,4 +1,4 @@
-"""Bodies that use known amounts of memory, processor time and files."""
+"""Tasks that use known amounts of memory, CPU time and file I/O."""
 
 import atexit
 import mmap
@@ -38,9 +38,14 @@ def spike():
 
 @task()
 def children():
-    """Three of them, which are still there at the end."""
+    """Starts three children that are still running when it returns."""
     global started
-    started = [subprocess.Popen([sys.executable, "-c", CHILD], stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(3)]
+    started = [
+        subprocess.Popen(
+            [sys.executable, "-c", CHILD], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
+        for _ in range(3)
+    ]
     for child in started:
         child.stdout.readline()
     atexit.register(time.sleep, 600)  # the test ends the process

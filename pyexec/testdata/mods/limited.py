@@ -1,4 +1,4 @@
-"""Bodies that use more than they may."""
+"""Tasks that exceed their resource limits."""
 
 import os
 import resource
@@ -9,7 +9,10 @@ from coflux import task
 
 
 def bounds():
-    return [resource.getrlimit(kind) for kind in (resource.RLIMIT_DATA, resource.RLIMIT_CPU, resource.RLIMIT_NOFILE)]
+    return [
+        resource.getrlimit(kind)
+        for kind in (resource.RLIMIT_DATA, resource.RLIMIT_CPU, resource.RLIMIT_NOFILE)
+    ]
 
 
 @task(limits={"memory": "128M", "cpu": 7, "files": 100})
@@ -55,18 +58,28 @@ def burns_stubbornly():
 
 @task(limits={"files": 64})
 def child():
-    return subprocess.run(["sh", "-c", "ulimit -n"], capture_output=True, text=True, check=True).stdout
+    return subprocess.run(
+        ["sh", "-c", "ulimit -n"], capture_output=True, text=True, check=True
+    ).stdout
 
 
 @task()
 def scores():
-    with open("/proc/self/oom_score_adj") as mine, open(f"/proc/{os.getppid()}/oom_score_adj") as guards:
-        return [int(mine.read()), int(guards.read()), os.nice(0), os.getpriority(os.PRIO_PROCESS, os.getppid())]
+    with (
+        open("/proc/self/oom_score_adj") as own,
+        open(f"/proc/{os.getppid()}/oom_score_adj") as supervisor,
+    ):
+        return [
+            int(own.read()),
+            int(supervisor.read()),
+            os.nice(0),
+            os.getpriority(os.PRIO_PROCESS, os.getppid()),
+        ]
 
 
 @task()
 def eats(directory):
-    """Says who it is, waits for the gate, and takes what there is."""
+    """Writes its pid, waits for the gate file, and then allocates 400 MiB."""
     with open(f"{directory}/tmp", "w") as f:
         f.write(str(os.getpid()))
     os.rename(f"{directory}/tmp", f"{directory}/pids")
@@ -75,16 +88,21 @@ def eats(directory):
     return len(bytes([1]) * (400 << 20))
 
 
-TAKES = "b = bytes([1]) * (%d << 20); print('has it', flush=True); import sys; sys.stdin.read()"
+ALLOCATE = "b = bytes([1]) * (%d << 20); print('has it', flush=True); import sys; sys.stdin.read()"
 
 
 @task(limits={"memory": "128M"})
 def spreads(processes, size):
-    """Sub-processes that have so many MiB each, at the same time."""
+    """Starts subprocesses that each hold size MiB at the same time."""
     import sys
 
     started = [
-        subprocess.Popen([sys.executable, "-S", "-E", "-c", TAKES % size], stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
+        subprocess.Popen(
+            [sys.executable, "-S", "-E", "-c", ALLOCATE % size],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        )
         for _ in range(processes)
     ]
     return [process.stdout.readline().decode() for process in started]

@@ -1,4 +1,4 @@
-"""What any package of generation 0.11 can do; script returns what it saw, as JSON."""
+"""Exercises the features of any 0.11 package. The workflow returns its observations as JSON."""
 
 import datetime
 import decimal
@@ -36,7 +36,7 @@ def decline(text):
 
 
 @cf.task(timeout=0.5)
-def impatient():
+def times_out():
     time.sleep(60)
 
 
@@ -57,12 +57,12 @@ async def later(x, y=5):
 
 
 @cf.task()
-def leave():
+def exit_abruptly():
     os._exit(3)
 
 
 def attempt(name):
-    """How often this was called with the name, by any process."""
+    """Returns how many times any process has called it with this name."""
     with open(os.path.join(os.path.dirname(__file__), name), "a") as file:
         file.write("x")
         return file.tell()
@@ -93,7 +93,7 @@ def start(x):
 
 
 class Thing:
-    """Neither package knows it: it is pickled."""
+    """A type without a JSON form in either package, so it is pickled."""
 
     def __init__(self, x):
         self.x = x
@@ -111,18 +111,50 @@ def twice(x):
 
 
 VALUES = [
-    None, True, 0, -1, 2**53 + 1, 10**40, 3.0, 1e300, -0.0, "", "\u00e9 \U0001f600 \" \\ \n", [], [[1, "x"], {}],
-    {"a": {"type": "dict", "items": []}, "b": [None]}, {1: 2, (3, "x"): {4, 5}}, (), (1, (2,)), set(),
-    datetime.datetime(2024, 5, 1, 10, tzinfo=datetime.timezone.utc), datetime.date(2024, 5, 1), datetime.time(10, 0, 1),
-    datetime.timedelta(days=1, seconds=0.5), decimal.Decimal("1.10"), uuid.UUID(int=7), "x" * 100_000, list(range(20_000)),
-    b"", b"ab\x00", b"x" * 100_000, [b"a", {"b": b"a"}], Thing([1]), 1 + 2j, range(3),
+    None,
+    True,
+    0,
+    -1,
+    2**53 + 1,
+    10**40,
+    3.0,
+    1e300,
+    -0.0,
+    "",
+    '\u00e9 \U0001f600 " \\ \n',
+    [],
+    [[1, "x"], {}],
+    {"a": {"type": "dict", "items": []}, "b": [None]},
+    {1: 2, (3, "x"): {4, 5}},
+    (),
+    (1, (2,)),
+    set(),
+    datetime.datetime(2024, 5, 1, 10, tzinfo=datetime.timezone.utc),
+    datetime.date(2024, 5, 1),
+    datetime.time(10, 0, 1),
+    datetime.timedelta(days=1, seconds=0.5),
+    decimal.Decimal("1.10"),
+    uuid.UUID(int=7),
+    "x" * 100_000,
+    list(range(20_000)),
+    b"",
+    b"ab\x00",
+    b"x" * 100_000,
+    [b"a", {"b": b"a"}],
+    Thing([1]),
+    1 + 2j,
+    range(3),
 ]
 
 
 def values():
-    """Those that do not come back as they are, one by one and together."""
+    """Returns the values that fail to round-trip, or else whether all round-trip together."""
     handles = [echo.submit(value) for value in VALUES]
-    wrong = [repr(value)[:50] for value, handle in zip(VALUES, handles) if same(value, handle.result()) is False]
+    wrong = [
+        repr(value)[:50]
+        for value, handle in zip(VALUES, handles)
+        if same(value, handle.result()) is False
+    ]
     return wrong or same(VALUES, echo(VALUES))
 
 
@@ -157,7 +189,10 @@ def grouped():
 def retried():
     run = uuid.uuid4().hex
     seen = [flaky(run + ".1", "os"), flaky.with_retries(5).submit(run + ".2", "os").result()]
-    for call in (lambda: flaky(run + ".3", "value"), lambda: flaky.with_retries(0)(run + ".4", "os")):
+    for call in (
+        lambda: flaky(run + ".3", "value"),
+        lambda: flaky.with_retries(0)(run + ".4", "os"),
+    ):
         try:
             call()
         except (OSError, ValueError) as exc:
@@ -165,22 +200,27 @@ def retried():
     return seen
 
 
-def memoised():
+def memoized():
     name = uuid.uuid4().hex
     equal = [{"b": b"x", "a": {2, 1}}, {"a": {1, 2}, "b": b"x"}]
     return [once(value, name) for value in [*equal, {"a": {1, 2}, "b": b"y"}, equal[0]]]
 
 
 @cf.task()
-def hear(question):
+def await_answer(question):
     return question.result()
 
 
 def asked():
-    prompt = cf.Prompt("Which {what}?", schema={"type": "object", "required": ["n"]}, title="answer", actions=("Go", "Stop"))
+    prompt = cf.Prompt(
+        "Which {what}?",
+        schema={"type": "object", "required": ["n"]},
+        title="answer",
+        actions=("Go", "Stop"),
+    )
     question = prompt.submit(what="number")
     again = prompt.submit(what="number")
-    answer = hear(question)
+    answer = await_answer(question)
     try:
         cf.Prompt("Really?", bool, title="dismiss")()
     except cf.InputDismissed as exc:
@@ -194,7 +234,7 @@ def asked():
         return [answer, question.id == again.id, dismissed, before, str(exc)]
 
 
-def spoken():
+def write_output():
     print("printed", "twice", sep="\n")
     print("to stderr", file=sys.stderr)
     cf.log_info("logged {x}", x=[1, "two"])
@@ -212,7 +252,7 @@ def remote_types():
     return caught
 
 
-def late(handle):
+def timeout_message(handle):
     try:
         return handle.result()
     except cf.ExecutionTimeout as exc:
@@ -226,19 +266,19 @@ CHECKS = {
     "values": values,
     "handles are values": lambda: echo({"h": start(8)})["h"].result(),
     "errors": remote_types,
-    "timeout": lambda: late(impatient.submit()),
-    "with_timeout": lambda: late(sleep.with_timeout(0.2).submit(60)),
-    "crash": lambda: leave(),
+    "timeout": lambda: timeout_message(times_out.submit()),
+    "with_timeout": lambda: timeout_message(sleep.with_timeout(0.2).submit(60)),
+    "crash": lambda: exit_abruptly(),
     "type error": lambda: double(None),
     "cancel": cancelled,
     "select": selected,
     "group": grouped,
     "retries": retried,
-    "memo": memoised,
+    "memo": memoized,
     "recurrence": lambda: until(uuid.uuid4().hex, 3),
     "depth": lambda: deep(4),
     "inputs": asked,
-    "output": spoken,
+    "output": write_output,
 }
 
 

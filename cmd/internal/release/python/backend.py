@@ -1,6 +1,6 @@
 """The build backend (PEP 517) that pip and uv call in the top directory of the repository.
 
-It checks that Go is there, and lets the release command make the wheel.
+It checks that Go is installed, and runs the release command to build the wheel.
 """
 
 from __future__ import annotations
@@ -14,43 +14,62 @@ import tempfile
 from pathlib import Path
 
 
-def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
-    """Builds the wheel for this machine and returns the name of its file."""
-    # The release command has to run here. With the settings that it gives the programs, what they share is compiled once.
+def build_wheel(
+    wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None
+) -> str:
+    """Builds the wheel for this machine and returns its file name."""
+    # The release command must run on this machine. It is built with the same settings as the
+    # programs, so shared packages are compiled only once.
     env = {**os.environ, "CGO_ENABLED": "0", "GOOS": "", "GOARCH": "", "GOWORK": "off"}
     go = _find_go(env)
     with tempfile.TemporaryDirectory(prefix="coflux-wheel-") as out:
-        command = [go, "run", "-trimpath", "./cmd/internal/release", "--only", "wheel", "--out", out]
+        command = [
+            go,
+            "run",
+            "-trimpath",
+            "./cmd/internal/release",
+            "--only",
+            "wheel",
+            "--out",
+            out,
+        ]
         if subprocess.run(command, env=env, check=False).returncode != 0:
-            sys.exit("coflux-node could not be built: the lines above say why.")
+            sys.exit("coflux-node could not be built: see the output above.")
         (wheel,) = Path(out).glob("*.whl")
         shutil.copyfile(wheel, Path(wheel_directory, wheel.name))
         return wheel.name
 
 
-def build_editable(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
-    """Refuses: a change of the source would not reach the programs."""
-    sys.exit("coflux-node cannot be installed as editable, because its programs are compiled: run 'pip install .' after each change.")
+def build_editable(
+    wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None
+) -> str:
+    """Fails, because source changes would not affect the compiled programs."""
+    sys.exit(
+        "coflux-node cannot be installed as editable, because its programs are compiled: run 'pip install .' after each change."
+    )
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
-    """Refuses: the repository is the source."""
-    sys.exit("coflux-node has no source package: build the wheel alone, with --wheel.")
+    """Fails, because the repository itself is the source distribution."""
+    sys.exit("coflux-node has no source package: build only the wheel, with --wheel.")
 
 
 def _find_go(env: dict[str, str]) -> str:
-    """Returns a Go that can build this source, or ends with a sentence on how to get one."""
+    """Returns a go command that can build this source, or exits with installation advice."""
     (needed,) = re.findall(r"(?m)^go (\d+\.\d+)", Path("go.mod").read_text(encoding="utf-8"))
     go = shutil.which("go")
     if go is None:
         problem = "there is no 'go' on PATH"
     else:
-        # Beside go.mod, a Go from 1.21 on fetches the version that is needed, unless it may not or cannot.
-        asked = subprocess.run([go, "version"], env=env, capture_output=True, text=True, errors="replace", check=False)
-        found = re.search(r"\bgo(\d+\.\d+)", asked.stdout)
+        # Next to go.mod, Go 1.21 and later download the required version, unless that is disabled
+        # or fails.
+        result = subprocess.run(
+            [go, "version"], env=env, capture_output=True, text=True, errors="replace", check=False
+        )
+        found = re.search(r"\bgo(\d+\.\d+)", result.stdout)
         if found is None:
-            said = (asked.stdout + asked.stderr).strip().rpartition("\n")[2]
-            problem = f"{go} answers {said!r}"
+            last_line = (result.stdout + result.stderr).strip().rpartition("\n")[2]
+            problem = f"{go} printed {last_line!r}"
         elif _numbers(found[1]) < _numbers(needed):
             problem = f"{go} is Go {found[1]}"
             if _numbers(found[1]) >= [1, 21]:

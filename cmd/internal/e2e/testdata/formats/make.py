@@ -25,7 +25,7 @@ HERE = Path(__file__).resolve().parent
 
 
 class Node:
-    """A node of the commit, with the client of the same commit."""
+    """A node built from the commit, with the client of the same commit."""
 
     def __init__(self, programs: Path, home: Path, name: str, ports: int, *flags: str) -> None:
         self.host = f"127.0.0.1:{ports}"
@@ -36,7 +36,8 @@ class Node:
             "--http-port", str(ports), "--gossip-port", str(ports + 1), "--peer-port", str(ports + 2), *flags,
         ]  # fmt: skip
         log = (home / f"{name}.log").open("ab")
-        os.environ["PROMISE"] = str(home / "notes")  # for the code, also where the client imports it
+        # Read by the workflows, also when the client imports them.
+        os.environ["PROMISE"] = str(home / "notes")
         self.process = subprocess.Popen(command, cwd=home, stderr=log, stdout=log)
         modules = [flags[i + 1] for i, flag in enumerate(flags) if flag == "--repo"]
         wait(lambda: all(module in self.run("manifests", "inspect").stdout for module in modules))
@@ -54,7 +55,12 @@ class Node:
         return json.loads(self.do("-o", "json", *words))
 
     def request(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> Any:
-        request = urllib.request.Request(f"http://{self.host}{path}", body, {"Content-Type": "application/json", **headers}, method=method)
+        request = urllib.request.Request(
+            f"http://{self.host}{path}",
+            body,
+            {"Content-Type": "application/json", **headers},
+            method=method,
+        )
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
             return json.load(response)
 
@@ -76,14 +82,17 @@ def wait(done: Callable[[], bool]) -> None:
     end = time.monotonic() + 60
     while not done():
         if time.monotonic() > end:
-            raise SystemExit(f"timed out waiting for the condition at line {done.__code__.co_firstlineno}")
+            raise SystemExit(
+                f"timed out waiting for the condition at line {done.__code__.co_firstlineno}"
+            )
         time.sleep(0.05)
 
 
 def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
-    """Runs the workflows. The node's data is left in home/one, and the ids and secrets that the tests need in home/written.json.
+    """Runs the workflows.
 
-    home/second is from a mesh of two nodes.
+    The node's data is left in home/one, and the ids and secrets that the tests need in
+    home/written.json. home/second is from a mesh of two nodes.
     """
     archive = "--archive-after" if number >= 2 else "--pack-after"
     modules = ["--repo", "promise", *(["--repo", "later"] if number >= 2 else [])]
@@ -97,10 +106,17 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     finally:
         node.stop()
     two = [Node(programs, home, "first", ports[1], *modules)]
-    two.append(Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}"))
+    two.append(
+        Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}")
+    )
     wait(lambda: len(two[1].document("nodes")["nodes"]) == 2)
     if number >= 3:  # gossip lists a node before the log has it as a member
-        check: list[str | Path] = [programs / "coflux-node", "check-upgrade", "--data-dir", home / "second"]
+        check: list[str | Path] = [
+            programs / "coflux-node",
+            "check-upgrade",
+            "--data-dir",
+            home / "second",
+        ]
         wait(lambda: "side by side" in subprocess.run(check, capture_output=True, text=True).stdout)
     for node in two:
         node.stop()
@@ -109,26 +125,27 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
 def fill(node: Node, home: Path, archive: str, number: int) -> None:
     runs: dict[str, str] = {}
 
-    def keep(name: str, target: str, *words: str, over: bool = True) -> None:
+    def add_run(name: str, target: str, *words: str, wait_until_finished: bool = True) -> None:
         runs[name] = node.submit(target, *words)
-        if over:
+        if wait_until_finished:
             wait(lambda: node.status(runs[name]) not in ("queued", "running", "waiting"))
             if (node.status(runs[name]) == "completed") == name.endswith("failed"):
                 raise SystemExit(f"the run {name} ended as {node.status(runs[name])}")
 
     node.do("history", "set", "--mesh", "--keep", "36000d")
     for name in ("archived", "live"):
-        keep(f"{name} finished", "promise/finished", "4")
-        keep(f"{name} failed", "promise/failed")
-        keep(f"{name} file", "promise/file")
+        add_run(f"{name} finished", "promise/finished", "4")
+        add_run(f"{name} failed", "promise/failed")
+        add_run(f"{name} file", "promise/file")
         if number >= 2:
-            keep(f"{name} numbers", "later/numbers", over=False)
-            node.do("runs", "result", runs[f"{name} numbers"])  # it ends when its items have been read
+            add_run(f"{name} numbers", "later/numbers", wait_until_finished=False)
+            # It finishes once its items are read.
+            node.do("runs", "result", runs[f"{name} numbers"])
         if name == "archived":
             wait(lambda: node.document("history")["workspaces"].popitem()[1]["runs"] >= len(runs))
             node.do("history", "set", archive, "24h")
     if number >= 2:
-        later(node, home, keep)
+        add_later_features(node, home, add_run)
     if number >= 3:
         triggers(node, home / "notes")
         calendars(node)
@@ -137,44 +154,69 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
     node.do("-w", "quiet", "workspaces", "pause")
-    keep("cancelled", "promise/tagged", over=False)
+    add_run("cancelled", "promise/tagged", wait_until_finished=False)
     node.do("runs", "cancel", runs["cancelled"])
-    keep("keyed", "promise/second", "--idempotency-key", "order-7")
-    keep("tagged", "promise/tagged", over=False)
-    keep("distant", "promise/distant", over=False)
-    keep("asks", "promise/asks", "7", '{"name": "Joe", "address": {"town": "Ulm", "street": "Münsterplatz"}}', over=False)
-    keep("waits", "promise/waits", over=False)
+    add_run("keyed", "promise/second", "--idempotency-key", "order-7")
+    add_run("tagged", "promise/tagged", wait_until_finished=False)
+    add_run("distant", "promise/distant", wait_until_finished=False)
+    add_run(
+        "asks",
+        "promise/asks",
+        "7",
+        '{"name": "Joe", "address": {"town": "Ulm", "street": "Münsterplatz"}}',
+        wait_until_finished=False,
+    )
+    add_run("waits", "promise/waits", wait_until_finished=False)
     wait(lambda: (home / "notes" / "interrupted").exists() and "/i1" in node.do("inputs", "list"))
-    keep("delayed", "promise/delayed", over=False)
+    add_run("delayed", "promise/delayed", wait_until_finished=False)
     (home / "written.json").write_text(json.dumps(runs, indent=1))
 
 
-def later(node: Node, home: Path, keep: Callable[..., None]) -> None:
-    """What the first format does not have."""
+def add_later_features(node: Node, home: Path, add_run: Callable[..., None]) -> None:
+    """Adds the data that the first format lacks."""
     node.do("secrets", "set", "DB_URL", text="postgres://db")
     node.do("concurrency", "set", "warehouse", "5")
     node.do("schedules", "create", "paused", "promise/second", "--every", "1d", "--paused")
-    node.do("alerts", "create", "nobody", "--everywhere", "--to", "http://127.0.0.1:9/", "--on", "disk")
+    node.do(
+        "alerts", "create", "nobody", "--everywhere", "--to", "http://127.0.0.1:9/", "--on", "disk"
+    )
     node.do("deploy", str(home / "code" / "deployed"), "--name", "shipped")
-    keep("secret", "later/secret")
-    keep("deployed", "shipped/version")
-    keep("pages", "later/pages", over=False)
+    add_run("secret", "later/secret")
+    add_run("deployed", "shipped/version")
+    add_run("pages", "later/pages", wait_until_finished=False)
 
 
 def replay(node: Node, notes: Path) -> dict[str, str]:
     """Fills the cache, and leaves durable, suspended, failed and repaired runs in flight."""
     node.do("submit", "replay/cached", "before", "1")
     node.do("submit", "replay/cached_workflow", '{"b": 1, "a": 2}')
-    runs = {name: node.submit(f"replay/{name}", "--label", "team=core") for name in ("calls", "batches", "interrupted", "suspended")}
+    runs = {
+        name: node.submit(f"replay/{name}", "--label", "team=core")
+        for name in ("calls", "batches", "interrupted", "suspended")
+    }
     for name in ("unrepaired", "argument", "value", "alone"):
         run = runs[f"broken {name}"] = node.submit("replay/broken", name)
         node.run("runs", "inspect", "--wait", run)
-    node.do("runs", "repair", runs["broken argument"], "--arg", "3=2", "--note", "two parts", "--no-wait")
-    node.do("runs", "repair", runs["broken value"], "--value", "21", "--note", "by phone", "--no-wait")
+    node.do(
+        "runs",
+        "repair",
+        runs["broken argument"],
+        "--arg",
+        "3=2",
+        "--note",
+        "two parts",
+        "--no-wait",
+    )
+    node.do(
+        "runs", "repair", runs["broken value"], "--value", "21", "--note", "by phone", "--no-wait"
+    )
     node.do("runs", "repair", runs["broken alone"], "--value", "12", "--alone", "--no-wait")
     wait(lambda: runs["calls"] + "/i1" in node.do("inputs", "list"))
     node.do("inputs", "respond", runs["calls"] + "/i1", "5")
-    prompts = [runs["calls"] + "/i2", *(runs[name] + "/i1" for name in ("suspended", "broken argument", "broken value"))]
+    prompts = [
+        runs["calls"] + "/i2",
+        *(runs[name] + "/i1" for name in ("suspended", "broken argument", "broken value")),
+    ]
     wait(lambda: all(prompt in node.do("inputs", "list") for prompt in prompts))
     wait(lambda: all((notes / f"blocked {name}").exists() for name in ("batch", "pages", "charge")))
     wait(lambda: all(f"scale {n}\n" in (notes / "effects").read_text() for n in range(6)))
@@ -182,7 +224,7 @@ def replay(node: Node, notes: Path) -> dict[str, str]:
 
 
 def triggers(node: Node, notes: Path) -> None:
-    """Lets each trigger process two things. One trigger is paused after the first."""
+    """Lets each trigger process two events. One trigger is paused after the first."""
     for name, completed in (("a", 5), ("b", 9)):
         file = notes / f"{name}.csv"
         file.write_text(name * 3)
@@ -192,26 +234,72 @@ def triggers(node: Node, notes: Path) -> None:
             orders.write(name + "\n")
         for trigger in ("load", "confirm", "pack", *(["bill"] if name == "a" else [])):
             node.do("triggers", "look", trigger)
-        wait(lambda: completed == sum(run["module"] == "sources" for run in node.document("runs", "list", "--status", "completed")["runs"]))
+        wait(
+            lambda: (
+                completed
+                == sum(
+                    run["module"] == "sources"
+                    for run in node.document("runs", "list", "--status", "completed")["runs"]
+                )
+            )
+        )
         node.do("triggers", "pause", "bill")
 
 
 def calendars(node: Node) -> None:
-    """The calendar of the schedules has no country, because public holidays end after some years."""
-    node.do("calendars", "set", "shop", "--weekend", "fri,sat", "--free", "12-24..12-26=Closed", "--working", "2090-01-06")
+    """The schedules' calendar has no country, because holiday data covers only a few years."""
+    node.do(
+        "calendars",
+        "set",
+        "shop",
+        "--weekend",
+        "fri,sat",
+        "--free",
+        "12-24..12-26=Closed",
+        "--working",
+        "2090-01-06",
+    )
     node.do("calendars", "set", "bank", "--country", "DE-HE")
-    node.do("schedules", "create", "moved", "sources/daily", "--cron", "0 9 25 12 *", "--calendar", "shop", "--free-day", "before")
+    node.do(
+        "schedules",
+        "create",
+        "moved",
+        "sources/daily",
+        "--cron",
+        "0 9 25 12 *",
+        "--calendar",
+        "shop",
+        "--free-day",
+        "before",
+    )
 
 
 def webhooks(node: Node) -> dict[str, str]:
     written: dict[str, str] = {}
     for name in ("pushes", "closed"):
-        hook = node.document("webhooks", "add", name, "sources/push", "--body", "payload", "--header", "event=X-GitHub-Event", "--wait", "1m")
+        hook = node.document(
+            "webhooks",
+            "add",
+            name,
+            "sources/push",
+            "--body",
+            "payload",
+            "--header",
+            "event=X-GitHub-Event",
+            "--wait",
+            "1m",
+        )
         written |= {f"{name} path": hook["path"], f"{name} secret": hook["secret"]}
     node.do("webhooks", "pause", "closed")
     written["delivered at"] = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-    headers = {"Authorization": "Bearer " + written["pushes secret"], "X-GitHub-Event": "push", "X-GitHub-Delivery": "first"}
-    written["delivered"] = node.request("POST", written["pushes path"], b'{"ref": "main"}', headers)["runId"]
+    headers = {
+        "Authorization": "Bearer " + written["pushes secret"],
+        "X-GitHub-Event": "push",
+        "X-GitHub-Delivery": "first",
+    }
+    written["delivered"] = node.request(
+        "POST", written["pushes path"], b'{"ref": "main"}', headers
+    )["runId"]
     return written
 
 
@@ -219,23 +307,45 @@ def desk(node: Node) -> dict[str, str]:
     token = node.document("tokens", "create", "--name", "Ann", "--role", "desk:office")["token"]
     headers = {"Authorization": "Bearer " + token}
     workspace = node.request("GET", "/api/desk", b"", headers)["workflows"][0]["workspaceId"]
-    file = node.request("PUT", f"/api/upload_file?workspaceId={workspace}&name=sales.csv", b"north", headers)
-    start = {"workspaceId": workspace, "module": "sources", "target": "summary", "values": {"sales": file, "month": "2026-12-01"}}
+    file = node.request(
+        "PUT", f"/api/upload_file?workspaceId={workspace}&name=sales.csv", b"north", headers
+    )
+    start = {
+        "workspaceId": workspace,
+        "module": "sources",
+        "target": "summary",
+        "values": {"sales": file, "month": "2026-12-01"},
+    }
     run = node.request("POST", "/api/desk/start", json.dumps(start).encode(), headers)["runId"]
     node.do("runs", "inspect", "--wait", run)
     return {"desk token": token, "desk": run}
 
 
 def main(programs: str, number: str, archive: str, *ports: str) -> None:
-    with tempfile.TemporaryDirectory() as place:
-        home = Path(place)
-        os.environ["COFLUX_MESH_SECRET"] = os.urandom(32).hex()  # not that of this user's other nodes
+    with tempfile.TemporaryDirectory() as directory:
+        home = Path(directory)
+        os.environ["COFLUX_MESH_SECRET"] = os.urandom(
+            32
+        ).hex()  # separate from this user's other nodes
         shutil.copytree(HERE / "code", home / "code")
         write(Path(programs), int(number), home, [int(port) for port in ports])
         with tarfile.open(archive, "w:gz") as out:
-            for part in ("one", "notes", "written.json", "second/lineage", "second/mesh-secret", "second/raft"):
+            for part in (
+                "one",
+                "notes",
+                "written.json",
+                "second/lineage",
+                "second/mesh-secret",
+                "second/raft",
+            ):
                 if (home / part).exists():
-                    out.add(home / part, part, filter=lambda file: None if "/scratch" in file.name or "__pycache__" in file.name else file)
+                    out.add(
+                        home / part,
+                        part,
+                        filter=lambda file: (
+                            None if "/scratch" in file.name or "__pycache__" in file.name else file
+                        ),
+                    )
 
 
 if __name__ == "__main__":

@@ -46,7 +46,9 @@ def work(ledger: str, name: str) -> str | None:
             note(ledger, "interrupted", name)
             if operation == "suspend":
                 coflux.suspend()
-            victim = find(ledger, "attempt")[-1][2] if operation == "crash-workflow" else os.getpid()
+            victim = (
+                find(ledger, "attempt")[-1][2] if operation == "crash-workflow" else os.getpid()
+            )
             os.kill(int(victim), signal.SIGKILL)
     note(ledger, "effect", name, VERSION)
     return name

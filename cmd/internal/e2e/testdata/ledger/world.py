@@ -40,7 +40,7 @@ def note(ledger: str, kind: str, name: str, *details: object) -> int:
 
 
 def started(pid: int) -> str:
-    """Returns the start time of a process, which tells it from a later one with the same pid."""
+    """Returns the start time of a process, to distinguish it from a later one with the same pid."""
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
 
 
@@ -54,7 +54,7 @@ def interrupted(ledger: str) -> bool:
 
 
 def point(ledger: str, name: str) -> None:
-    """Injects the fault of the run, if this is its place and its turn."""
+    """Injects the run's fault, if this is the configured site and visit."""
     _, fault, site, turn = find(ledger, "fault")[0]
     visit = note(ledger, "visit", name)
     if fault.endswith("-kill") and visit == 1 and name.startswith("p") and interrupted(ledger):
@@ -76,7 +76,7 @@ def point(ledger: str, name: str) -> None:
             if started(int(pid)) == start:
                 os.kill(int(pid), signal.SIGKILL)
         except (FileNotFoundError, ProcessLookupError):
-            pass  # the workflow waits without a process
+            pass  # the workflow is suspended
     else:
         raise Injected(name)
 
@@ -95,7 +95,7 @@ def effect(ledger: str, name: str, *arguments: object) -> str:
 
 @task
 def racer(ledger: str, name: str, fast: bool) -> str:
-    """Finishes at once if it is fast, and else when the program releases it.
+    """Finishes immediately if it is fast, and otherwise when the program releases it.
 
     The interruption makes fast racers slow, and slow ones fast.
     """

@@ -19,7 +19,7 @@ def effect(name, what):
 
 
 def case(expected):
-    """Makes a strict workflow of a function that takes `do` and `crash`."""
+    """Makes a strict workflow from a function that takes `do` and `crash`."""
 
     def decorate(function):
         name = function.__name__
@@ -75,7 +75,7 @@ def progress_in_a_helper(do, crash):
 
 
 @case("work notify work notify")
-def sleep_behind_the_write(do, crash):
+def sleep_after_the_write(do, crash):
     for i in range(position.get(), 2):
         do("work")
         position.set(i + 1)
@@ -85,7 +85,7 @@ def sleep_behind_the_write(do, crash):
 
 
 @case("work notify work notify")
-def call_behind_the_write(do, crash):
+def call_after_the_write(do, crash):
     for i in range(position.get(), 2):
         do("work")
         position.set(i + 1)
@@ -152,7 +152,7 @@ def generator_sets_it(do, crash):
 
 
 @case("0 1 2 3 4")
-def saved_now_and_then(do, crash):
+def saved_occasionally(do, crash):
     for i in range(position.get(), 5):
         if i == 2:
             position.set(i)
@@ -162,7 +162,7 @@ def saved_now_and_then(do, crash):
 
 
 @case("x x x x x x")
-async def coroutines_in_a_turn(do, crash):
+async def coroutines_in_an_iteration(do, crash):
     async def one():
         await effect.submit(*do.args, "x")
 
@@ -178,7 +178,7 @@ def poll_once(do):
 
 
 @case("poll poll poll")
-def turn_in_a_helper(do, crash):
+def iteration_in_a_helper(do, crash):
     while True:
         if position.get() == 3:
             break

@@ -26,13 +26,15 @@ PDF = b"%PDF-1.4 " + b"x" * 91
 
 
 def login() -> imaplib.IMAP4:
-    connection = imaplib.IMAP4_SSL("localhost", int(PORT), ssl_context=ssl.create_default_context(cafile=CERTIFICATE))
+    connection = imaplib.IMAP4_SSL(
+        "localhost", int(PORT), ssl_context=ssl.create_default_context(cafile=CERTIFICATE)
+    )
     connection.authenticate("PLAIN", lambda _: f"\0invoices\0{PASSWORD}".encode())
     return connection
 
 
 def compose(kind: str) -> bytes:
-    """Returns a mail with the attachment KIND.pdf. Some kinds have a layout of their own."""
+    """Returns an email with the attachment KIND.pdf. Some kinds have a special layout."""
     mail, inner = (email.message.EmailMessage(email.policy.SMTP) for _ in range(2))
     pdf: Any = {"maintype": "application", "subtype": "pdf", "filename": f"{kind}.pdf"}
     inner.set_content("<p>Hello", subtype="html")
@@ -42,7 +44,9 @@ def compose(kind: str) -> bytes:
     elif kind == "signed":
         mail["Content-Type"] = "multipart/signed"
         signature = email.message.EmailMessage()
-        signature.set_content(b"sig", maintype="application", subtype="pkcs7-signature", filename="smime.p7s")
+        signature.set_content(
+            b"sig", maintype="application", subtype="pkcs7-signature", filename="smime.p7s"
+        )
         mail.set_payload([inner, signature])
     else:
         mail.set_content("Hello\n" * (50_000 if kind == "long" else 1))
@@ -55,7 +59,10 @@ def compose(kind: str) -> bytes:
             mail.add_attachment(PDF * (20_000 if kind == "huge" else 1), **pdf)
     mail["From"], mail["Subject"] = "Jürgen <j@example.com>", kind
     if kind != "bare":
-        mail["Message-ID"], mail["Date"] = email.utils.make_msgid(domain="example.com"), email.utils.formatdate()
+        mail["Message-ID"], mail["Date"] = (
+            email.utils.make_msgid(domain="example.com"),
+            email.utils.formatdate(),
+        )
     return mail.as_bytes()[: -70 if kind == "broken" else None]
 
 
@@ -81,17 +88,29 @@ def renumber(folder: str) -> None:
     assert validity() != before
 
 
-def poll(state: dict[str, Any], host: str = "localhost", user: str = "invoices", **options: Any) -> list[str]:
-    options = {"port": int(PORT), "ca_file": CERTIFICATE, "password_secret": "MAIL_PASSWORD", **options}
-    return [each.reason if isinstance(each, Skipped) else each.subject for each in new_mail(host, user, **options)(state)]
+def poll(
+    state: dict[str, Any], host: str = "localhost", user: str = "invoices", **options: Any
+) -> list[str]:
+    options = {
+        "port": int(PORT),
+        "ca_file": CERTIFICATE,
+        "password_secret": "MAIL_PASSWORD",
+        **options,
+    }
+    return [
+        each.reason if isinstance(each, Skipped) else each.subject
+        for each in new_mail(host, user, **options)(state)
+    ]
 
 
 @mock.patch.dict(os.environ, MAIL_PASSWORD=PASSWORD, OTHER_PASSWORD='pass"word')
-class Mailbox(unittest.TestCase):
+class MailboxTest(unittest.TestCase):
     def test_logins(self) -> None:
         send("Logins", "one")
         self.assertEqual(poll({}, folder="Logins", port=int(PORT) + 1, starttls=True), ["one"])
-        self.assertEqual(poll({}, folder="Logins", password_secret=None, oauth_token=lambda: PASSWORD), ["one"])
+        self.assertEqual(
+            poll({}, folder="Logins", password_secret=None, oauth_token=lambda: PASSWORD), ["one"]
+        )
         login_with = _imap._login
 
         def without_sasl(connection: Any, *arguments: Any) -> None:
@@ -102,17 +121,20 @@ class Mailbox(unittest.TestCase):
             self.assertEqual(poll({}, user="plain user", password_secret="OTHER_PASSWORD"), [])
 
     def test_errors(self) -> None:
-        for options, sentence in [
+        for options, pattern in [
             ({"ca_file": None}, "is not trusted: self.signed.*ca_file="),
             ({"ca_file": None, "port": int(PORT) + 1, "starttls": True}, "is not trusted"),
             ({"host": "127.0.0.1"}, "is not trusted: IP address mismatch"),
             ({"ca_file": f"{DIRECTORY}/missing.pem"}, "missing.pem cannot be read"),
             ({"port": int(PORT) + 1}, "Check host, port and starttls"),
             ({"password_secret": "OTHER_PASSWORD"}, "refused the login of invoices"),
-            ({"password_secret": None, "oauth_token": lambda: "expired"}, "refused the login of invoices"),
+            (
+                {"password_secret": None, "oauth_token": lambda: "expired"},
+                "refused the login of invoices",
+            ),
             ({"folder": "Missing"}, "the folder Missing cannot be opened"),
         ]:
-            with self.subTest(options), self.assertRaisesRegex((OSError, ValueError), sentence):
+            with self.subTest(options), self.assertRaisesRegex((OSError, ValueError), pattern):
                 poll({}, **options)
 
     def test_folder_names_and_flags(self) -> None:
@@ -130,16 +152,23 @@ class Mailbox(unittest.TestCase):
         send("Restored", "old", "bare")
         self.assertEqual(poll(state, folder="Restored", existing=False), [])
         send("Restored", "first")
-        self.assertEqual([poll(state, folder="Restored", existing=False) for _ in range(2)], [["first"], []])
+        self.assertEqual(
+            [poll(state, folder="Restored", existing=False) for _ in range(2)], [["first"], []]
+        )
         send("Restored", "second")
         renumber("Restored")
-        self.assertEqual([poll(state, folder="Restored", existing=False) for _ in range(2)], [["second"], []])
+        self.assertEqual(
+            [poll(state, folder="Restored", existing=False) for _ in range(2)], [["second"], []]
+        )
 
     def test_pages(self) -> None:
         state: dict[str, Any] = {}
         send("Backlog", *"abcde")
         with mock.patch.object(_imap, "SEARCH_PAGE", 2):
-            self.assertEqual([poll(state, folder="Backlog") for _ in range(4)], [["a", "b"], ["c", "d"], ["e"], []])
+            self.assertEqual(
+                [poll(state, folder="Backlog") for _ in range(4)],
+                [["a", "b"], ["c", "d"], ["e"], []],
+            )
 
     def test_a_mail_that_the_server_cannot_read(self) -> None:
         state: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""An adapter that plays a script: sends its "<" lines, expects its ">" lines. {id} stands for the execution."""
+"""A scripted adapter. It sends the "<" lines and expects the ">" lines. {id} is the execution."""
 
 import json
 import sys
@@ -7,7 +7,15 @@ import sys
 def main():
     script, command = sys.argv[1], sys.argv[2]
     if command == "discover":
-        print(json.dumps({"targets": [{"module": sys.argv[3], "name": "t", "type": "task", "parameters": []}]}))
+        print(
+            json.dumps(
+                {
+                    "targets": [
+                        {"module": sys.argv[3], "name": "t", "type": "task", "parameters": []}
+                    ]
+                }
+            )
+        )
         return
     execution = ""
     for line in open(script, encoding="utf-8"):
@@ -18,7 +26,7 @@ def main():
         elif mark == ">":
             raw = sys.stdin.readline()
             if not raw:
-                return  # told to go
+                return  # the engine closed the pipe
             got = json.loads(raw)
             if got.get("method") == "execute":
                 execution = got["params"]["execution_id"]
