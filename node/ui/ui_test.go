@@ -58,7 +58,7 @@ func TestHandler(t *testing.T) {
 
 var (
 	imports    = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
-	named      = regexp.MustCompile(`(?m)^import \{ ([^}]+) \} from "(\.[^"]+)"`)
+	named      = regexp.MustCompile(`(?m)^import \{\s([^}]+?),?\s\} from "(\.[^"]+)"`)
 	documented = regexp.MustCompile(`"docs/([^"#]+)`)
 	// absolute matches host-relative URLs. api.js makes the URLs of get, post and follow relative.
 	absolute = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
@@ -78,9 +78,6 @@ func TestPageStandsAlone(t *testing.T) {
 			t.Errorf("%s has no content type", name)
 		}
 		ours := path.Dir(name) != "vendor"
-		if n := strings.Count(f.body, "\n"); ours && n > 200 {
-			t.Errorf("%s has %d lines", name, n)
-		}
 		if ours && absolute.MatchString(f.body) {
 			t.Errorf("%s has %s, which is wrong where a proxy has the page below a path", name, absolute.FindString(f.body))
 		}

@@ -14,11 +14,15 @@ export class Refusal extends Error {
 }
 
 /** What a person is told of an error: what happened, and what to do. */
-export function sentence({ message, hint }) { return `${message}.${hint ? ` ${hint}` : ""}`; }
+export function sentence({ message, hint }) {
+  return `${message}.${hint ? ` ${hint}` : ""}`;
+}
 
 /** A number that JavaScript would show otherwise than it is written. */
 export class Exact {
-  constructor(text) { this.text = text; }
+  constructor(text) {
+    this.text = text;
+  }
 }
 
 const PARTICULAR = /(?:^|[:,[])\s*(?:-0|-?\d+[.eE]|-?\d{16})/; // before it is a number that may be written otherwise
@@ -27,17 +31,24 @@ const PARTICULAR = /(?:^|[:,[])\s*(?:-0|-?\d+[.eE]|-?\d{16})/; // before it is a
 export function parse(text) {
   if (!PARTICULAR.test(text)) return JSON.parse(text); // a quarter of the time, which counts for a workflow with thousands of steps
   return JSON.parse(text, (_, value, context) =>
-    typeof value === "number" && context?.source !== undefined && context.source !== String(value) ? new Exact(context.source) : value);
+    typeof value === "number" && context?.source !== undefined && context.source !== String(value)
+      ? new Exact(context.source)
+      : value,
+  );
 }
 
 /** How long a reply may take. A node that hangs must not look alive. */
 const PATIENCE = 12_000;
 
 /** Where a path of the node is for the browser: a proxy may have the page below a path of its own, and the desk is one level down. */
-export function at(path) { return (document.getElementById?.("desk") ? "../" : "") + path.slice(1); }
+export function at(path) {
+  return (document.getElementById?.("desk") ? "../" : "") + path.slice(1);
+}
 
 /** That path of its own, or /. */
-export function rootPath() { return new URL(".", import.meta.url).pathname; }
+export function rootPath() {
+  return new URL(".", import.meta.url).pathname;
+}
 
 async function request(path, options) {
   let response;
@@ -47,13 +58,25 @@ async function request(path, options) {
     text = await response.text();
   } catch {
     missed();
-    throw new Refusal(0, { error: "unreachable", message: "this node does not answer", hint: "it may be stopping; another node shows the same" });
+    throw new Refusal(0, {
+      error: "unreachable",
+      message: "this node does not answer",
+      hint: "it may be stopping; another node shows the same",
+    });
   }
-  if (response.status === 502 || response.status === 504) missed(); // says a proxy that stands before it
-  else heard(response.headers.get("Date"));
+  if (response.status === 502 || response.status === 504) {
+    missed();
+  } // says a proxy that stands before it
+  else {
+    heard(response.headers.get("Date"));
+  }
   if (response.ok) return { response, text };
   let document = {};
-  try { document = JSON.parse(text); } catch { /* no document */ }
+  try {
+    document = JSON.parse(text);
+  } catch {
+    /* no document */
+  }
   if (response.status === 401) locked.value = true;
   if (document.details?.role === "desk") location.replace(at("/do/")); // nothing else is for this person
   throw new Refusal(response.status, document);
@@ -84,7 +107,12 @@ export async function get(path) {
 /** Changes something. body is an object, or JSON text. */
 export async function post(path, body) {
   const content = typeof body === "string" ? body : JSON.stringify(body);
-  const { text } = await request(path, { method: "POST", headers: { "Content-Type": "application/json" }, body: content, keepalive: content.length < 10_000 }); // it is sent, too, when the tab is closed
+  const { text } = await request(path, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: content,
+    keepalive: content.length < 10_000,
+  }); // it is sent, too, when the tab is closed
   return text ? parse(text) : null;
 }
 
@@ -97,10 +125,15 @@ export async function insist(path, body) {
     try {
       return await post(path, `{"requestId":"${id}",${rest}`);
     } catch (error) {
-      const expired = error.code === "expired" && error.details?.logTime && Date.now() - began < 60_000;
+      const expired =
+        error.code === "expired" && error.details?.logTime && Date.now() - began < 60_000;
       if (attempt === 4 || (!expired && error.status !== 0 && error.status !== 503)) throw error;
-      if (expired) id = ulid(Number(error.details.logTime)); // it was new, so the clocks differ: nothing was done, and the time of the mesh counts
-      else await new Promise((resolve) => setTimeout(resolve, 500 * attempt));
+      if (expired) {
+        id = ulid(Number(error.details.logTime));
+      } // it was new, so the clocks differ: nothing was done, and the time of the mesh counts
+      else {
+        await new Promise((resolve) => setTimeout(resolve, 500 * attempt));
+      }
     }
   }
 }
@@ -122,8 +155,13 @@ export function follow(path, { opened, event, refused, read = parse }) {
   let tries = 0;
   const open = () => {
     source = new EventSource(at(tries % 2 ? stale(path) : path));
-    source.onopen = () => { opened?.(); };
-    source.onmessage = (message) => { tries = 0; event(read(message.data)); };
+    source.onopen = () => {
+      opened?.();
+    };
+    source.onmessage = (message) => {
+      tries = 0;
+      event(read(message.data));
+    };
     source.onerror = () => {
       if (source.readyState !== EventSource.CLOSED) return; // it comes back by itself
       source = null;
@@ -133,7 +171,11 @@ export function follow(path, { opened, event, refused, read = parse }) {
       if (!document.hidden) timer = setTimeout(open, Math.min(500 * tries, 5000));
     };
   };
-  const close = () => { source?.close(); clearTimeout(timer); source = null; };
+  const close = () => {
+    source?.close();
+    clearTimeout(timer);
+    source = null;
+  };
   // A browser has six connections for all tabs of a node, so those that nobody looks at must not keep theirs.
   const looked = () => {
     clearTimeout(timer);
@@ -143,7 +185,10 @@ export function follow(path, { opened, event, refused, read = parse }) {
   document.addEventListener("visibilitychange", looked);
   open();
   if (document.hidden) looked(); // it was opened in the background
-  return () => { document.removeEventListener("visibilitychange", looked); close(); };
+  return () => {
+    document.removeEventListener("visibilitychange", looked);
+    close();
+  };
 }
 
 const ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";

@@ -32,7 +32,12 @@ const pages = [
   { name: "run", under: "runs", page: Run },
   { name: "compare", under: "runs", page: Compare },
   { name: "days", under: "workflows", about: "The last 30 days", page: Days },
-  { name: "triggers", under: "schedules", about: "Triggers: new files, rows and requests", page: Triggers },
+  {
+    name: "triggers",
+    under: "schedules",
+    about: "Triggers: new files, rows and requests",
+    page: Triggers,
+  },
   { name: "settings", under: "nodes", about: "Alerts, secrets and limits", page: Settings },
   { name: "log", under: "runs", page: LogPage },
 ];
@@ -45,7 +50,13 @@ class Guard extends Component {
   }
 
   render({ children }, { error }) {
-    return error ? html`<p class="problem">This view has failed: ${String(error.message)}. <a href="#/runs">Show the runs</a></p>` : children;
+    return error
+      ? html`
+        <p class="problem">
+          This view has failed: ${String(error.message)}. <a href="#/runs">Show the runs</a>
+        </p>
+      `
+      : children;
   }
 }
 
@@ -53,8 +64,15 @@ function App() {
   if (locked.value) return html`<${Login} done=${() => location.reload()} />`;
   const { name, parts, query } = place.value;
   const entry = pages.find((p) => p.name === name) ?? pages[0];
-  return html`<${Frame} pages=${pages} entry=${entry}>${(workspace) =>
-    html`<${Guard} key=${`${entry.name}/${parts.join("/")}`}><${entry.page} workspace=${workspace} parts=${parts} query=${query} /><//>`}<//>`;
+  return html`
+    <${Frame} pages=${pages} entry=${entry}>
+      ${(workspace) => html`
+        <${Guard} key=${`${entry.name}/${parts.join("/")}`}>
+          <${entry.page} workspace=${workspace} parts=${parts} query=${query} />
+        <//>
+      `}
+    <//>
+  `;
 }
 
 const root = document.getElementById("app");

@@ -17,7 +17,9 @@ const time = () => Date.now() - ahead;
 
 /** The time for durations that go on, as the node has it. It stops while nothing new arrives. */
 export const now = signal(time());
-setInterval(() => { if (!document.hidden && lostSince.value === null) now.value = time(); }, 500);
+setInterval(() => {
+  if (!document.hidden && lostSince.value === null) now.value = time();
+}, 500);
 
 let heardAt = time();
 
@@ -33,4 +35,6 @@ export function heard(date) {
 }
 
 /** The node has not answered. */
-export function missed() { lostSince.value ??= heardAt; }
+export function missed() {
+  lostSince.value ??= heardAt;
+}

@@ -10,7 +10,10 @@ export function Copy({ text, children }) {
     setDone(true);
     setTimeout(() => setDone(false), 1500);
   };
-  return navigator.clipboard && html`<button type="button" class="copy" onClick=${copy}>${done ? "Copied" : children}</button>`;
+  return (
+    navigator.clipboard &&
+    html`<button type="button" class="copy" onClick=${copy}>${done ? "Copied" : children}</button>`
+  );
 }
 
 /** A command or a file, with the button. */

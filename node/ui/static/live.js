@@ -15,7 +15,9 @@ class Live {
   #timer = null;
   #reading = false;
 
-  constructor(path) { this.path = path; }
+  constructor(path) {
+    this.path = path;
+  }
 
   /** Reads every so many milliseconds until the returned function is called. */
   hold(every) {
@@ -28,9 +30,13 @@ class Live {
     };
   }
 
-  get held() { return this.#periods.length > 0; }
+  get held() {
+    return this.#periods.length > 0;
+  }
 
-  #period() { return Math.min(...this.#periods); }
+  #period() {
+    return Math.min(...this.#periods);
+  }
 
   /** Reads now. */
   async refresh() {
@@ -46,7 +52,12 @@ class Live {
       this.problem.value = sentence(error);
     }
     this.#reading = false;
-    if (this.held) this.#timer = setTimeout(() => this.refresh(), document.hidden ? Math.max(UNSEEN, this.#period()) : this.#period());
+    if (this.held) {
+      this.#timer = setTimeout(
+        () => this.refresh(),
+        document.hidden ? Math.max(UNSEEN, this.#period()) : this.#period(),
+      );
+    }
   }
 }
 
@@ -62,7 +73,7 @@ export function live(path) {
       if (documents.size < KEPT) break;
       if (!d.held) documents.delete(old);
     }
-    documents.set(path, found = new Live(path));
+    documents.set(path, (found = new Live(path)));
   }
   return found;
 }
@@ -71,5 +82,9 @@ export function live(path) {
 export function useLive(path, every = 2000) {
   const found = path ? live(path) : null;
   useEffect(() => found?.hold(every), [path, every]);
-  return { value: found?.value.value ?? null, problem: found?.problem.value ?? "", refresh: () => found?.refresh() };
+  return {
+    value: found?.value.value ?? null,
+    problem: found?.problem.value ?? "",
+    refresh: () => found?.refresh(),
+  };
 }

@@ -40,24 +40,51 @@ export function Login({ done, desk }) {
       await post("/api/login", { token: token.current.value.trim() });
       done();
     } catch (error) {
-      setProblem(desk && error.status === 401 ? "This key does not work. It may have expired, or it was not copied as a whole." : sentence(error));
+      setProblem(
+        desk && error.status === 401
+          ? "This key does not work. It may have expired, or it was not copied as a whole."
+          : sentence(error),
+      );
     }
   };
   const ask = (provider) => {
     if (desk) sessionStorage.setItem(RETURN, location.href);
-    location.assign(at(`/login/start?${new URLSearchParams({ issuer: provider.id, at: rootPath() })}`));
+    location.assign(
+      at(`/login/start?${new URLSearchParams({ issuer: provider.id, at: rootPath() })}`),
+    );
   };
-  return html`<main class="login"><form class="card" onSubmit=${send}>
-    <h1>Log in to Coflux</h1>
-    <label for="token">${desk ? "Your key" : "Token"}</label>
-    <input id="token" ref=${token} type="password" autocomplete="current-password" required />
-    <p class="problem" role="alert">${problem}</p>
-    <button class="primary">Log in</button>
-    ${providers.map((p) => html`<button key=${p.id} type="button" onClick=${() => ask(p)}>Log in with ${p.name}</button>`)}
-    ${desk ? html`<p class="quiet">It begins with cflx_. If you were sent a link instead, open that link again. Otherwise, ask the person who gave you the address.</p>`
-      : html`<p class="quiet">An administrator of the mesh makes one: <code>coflux tokens create</code>. The first one comes from <code>coflux-node admin-token</code> on a node.</p>
-        <p><a href="do/">Only here to fill in a form? Go to the desk</a></p>`}
-  </form></main>`;
+  return html`
+    <main class="login">
+      <form class="card" onSubmit=${send}>
+        <h1>Log in to Coflux</h1>
+        <label for="token">${desk ? "Your key" : "Token"}</label>
+        <input id="token" ref=${token} type="password" autocomplete="current-password" required />
+        <p class="problem" role="alert">${problem}</p>
+        <button class="primary">Log in</button>
+        ${providers.map(
+          (p) => html`
+            <button key=${p.id} type="button" onClick=${() => ask(p)}>Log in with ${p.name}</button>
+          `,
+        )}
+        ${
+          desk
+            ? html`
+              <p class="quiet">
+                It begins with cflx_. If you were sent a link instead, open that link again.
+                Otherwise, ask the person who gave you the address.
+              </p>
+            `
+            : html`
+              <p class="quiet">
+                An administrator of the mesh makes one: <code>coflux tokens create</code>. The
+                first one comes from <code>coflux-node admin-token</code> on a node.
+              </p>
+              <p><a href="do/">Only here to fill in a form? Go to the desk</a></p>
+            `
+        }
+      </form>
+    </main>
+  `;
 }
 
 /** The way out; nothing for people who needed no token. */

@@ -24,8 +24,16 @@ function plain(data) {
       }
       return object;
     }
-    case "tuple": case "set": return data.items.map(plain);
-    case "datetime": case "date": case "time": case "decimal": case "uuid": case "duration": return data.value;
+    case "tuple":
+    case "set":
+      return data.items.map(plain);
+    case "datetime":
+    case "date":
+    case "time":
+    case "decimal":
+    case "uuid":
+    case "duration":
+      return data.value;
   }
   throw new Unwritable(); // a default, a reference
 }

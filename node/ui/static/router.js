@@ -6,20 +6,28 @@ function read() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   const [name, ...rest] = path.split("/");
   let parts = [];
-  try { parts = rest.map(decodeURIComponent); } catch { /* a mangled address shows the list */ }
+  try {
+    parts = rest.map(decodeURIComponent);
+  } catch {
+    /* a mangled address shows the list */
+  }
   return { name, parts, query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** The current address: { name, parts, query }. */
 export const place = signal(read());
-addEventListener("hashchange", () => { place.value = read(); });
+addEventListener("hashchange", () => {
+  place.value = read();
+});
 
 /** What a view calls itself in the title of the browser's tab, if it has no fixed title. */
 export const heading = signal("");
 
 /** The address of a view in the current workspace. Keys of the query without a value are left out. */
 export function href(name, parts = [], query = {}) {
-  const all = Object.entries({ workspace: place.value.query.workspace, ...query }).filter(([, v]) => v !== undefined && v !== null && v !== "");
+  const all = Object.entries({ workspace: place.value.query.workspace, ...query }).filter(
+    ([, v]) => v !== undefined && v !== null && v !== "",
+  );
   const path = [name, ...parts.map(encodeURIComponent)].join("/");
   return `#/${path}${all.length ? `?${new URLSearchParams(all)}` : ""}`;
 }

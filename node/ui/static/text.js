@@ -29,7 +29,11 @@ export function duration(ms) {
 export function ago(ms) {
   const minutes = Math.floor(ms / 60_000);
   if (minutes < 1) return "now";
-  return minutes < 60 ? `${minutes} min` : minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h` : `${Math.floor(minutes / 1440)} d`;
+  return minutes < 60
+    ? `${minutes} min`
+    : minutes < 48 * 60
+      ? `${Math.floor(minutes / 60)} h`
+      : `${Math.floor(minutes / 1440)} d`;
 }
 
 const TIME = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" }); // to make one takes longer than to use it a hundred times
@@ -38,7 +42,9 @@ const TIME = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23"
 export function clock(ms) {
   const at = new Date(ms);
   const time = TIME.format(at);
-  return at.toDateString() === new Date().toDateString() ? time : `${at.toLocaleDateString()} ${time}`;
+  return at.toDateString() === new Date().toDateString()
+    ? time
+    : `${at.toLocaleDateString()} ${time}`;
 }
 
 const formats = new Map(); // by zone
@@ -46,22 +52,43 @@ const formats = new Map(); // by zone
 /** The parts of a time as the clocks of a time zone show it; those of this browser without a zone, or if it does not know the zone. */
 function parts(ms, zone) {
   if (!formats.has(zone)) {
-    const options = { weekday: "short", year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
+    const options = {
+      weekday: "short",
+      year: "numeric",
+      month: "short",
+      day: "numeric",
+      hour: "2-digit",
+      minute: "2-digit",
+      hourCycle: "h23",
+    };
     let format;
-    try { format = new Intl.DateTimeFormat("en", { ...options, timeZone: zone }); } catch { format = new Intl.DateTimeFormat("en", options); }
+    try {
+      format = new Intl.DateTimeFormat("en", { ...options, timeZone: zone });
+    } catch {
+      format = new Intl.DateTimeFormat("en", options);
+    }
     formats.set(zone, format);
   }
-  const at = Object.fromEntries(formats.get(zone).formatToParts(ms).map(({ type, value }) => [type, value]));
+  const at = Object.fromEntries(
+    formats
+      .get(zone)
+      .formatToParts(ms)
+      .map(({ type, value }) => [type, value]),
+  );
   return { ...at, date: Date.parse(`${at.month} ${at.day}, ${at.year} UTC`) / 86_400_000 };
 }
 
 /** A due time: "Today 08:30", "Tomorrow 08:30", "Mon, Dec 28 07:00". It is that of a time zone, and what clocks here show stands behind it if they differ. */
 export function due(ms, zone, now = Date.now()) {
   const time = (p) => `${p.hour}:${p.minute}`;
-  const day = (p, today) => ({ "-1": "Yesterday", 0: "Today", 1: "Tomorrow" })[p.date - today.date] ?? `${p.weekday}, ${p.month} ${p.day}${p.year === today.year ? "" : ` ${p.year}`}`;
+  const day = (p, today) =>
+    ({ "-1": "Yesterday", 0: "Today", 1: "Tomorrow" })[p.date - today.date] ??
+    `${p.weekday}, ${p.month} ${p.day}${p.year === today.year ? "" : ` ${p.year}`}`;
   const [at, here] = [parts(ms, zone), parts(ms)];
   const text = `${day(at, parts(now, zone))} ${time(at)}`;
-  return time(here) === time(at) ? text : `${text} (${here.date === at.date ? "" : `${day(here, parts(now))} `}${time(here)} here)`;
+  return time(here) === time(at)
+    ? text
+    : `${text} (${here.date === at.date ? "" : `${day(here, parts(now))} `}${time(here)} here)`;
 }
 
 /** A number of bytes. */

@@ -17,32 +17,54 @@ export function pretty(data, references = [], indent = "") {
   const texts = (items) => items.map((item) => pretty(item, references, inner));
   if (Array.isArray(data)) return joined(texts(data), "[", "]", indent);
   switch (data.type) {
-    case "dict": return joined(pairs(texts(data.items)), "{", "}", indent);
-    case "set": return data.items.length ? joined(texts(data.items), "{", "}", indent) : "set()";
-    case "tuple": return data.items.length === 1 ? `(${texts(data.items)[0]},)` : joined(texts(data.items), "(", ")", indent);
-    case "datetime": case "date": case "time": case "decimal": case "uuid": return String(data.value);
-    case "duration": return `${data.value instanceof Exact ? data.value.text : data.value} s`;
-    case "default": return "(default)";
-    case "stream": return `<stream ${data.id}${data.stride ? `[${data.stride.start}:${data.stride.stop ?? ""}:${data.stride.step}]` : ""}>`;
-    case "ref": return data.text ?? reference(references[data.index]);
+    case "dict":
+      return joined(pairs(texts(data.items)), "{", "}", indent);
+    case "set":
+      return data.items.length ? joined(texts(data.items), "{", "}", indent) : "set()";
+    case "tuple":
+      return data.items.length === 1
+        ? `(${texts(data.items)[0]},)`
+        : joined(texts(data.items), "(", ")", indent);
+    case "datetime":
+    case "date":
+    case "time":
+    case "decimal":
+    case "uuid":
+      return String(data.value);
+    case "duration":
+      return `${data.value instanceof Exact ? data.value.text : data.value} s`;
+    case "default":
+      return "(default)";
+    case "stream":
+      return `<stream ${data.id}${data.stride ? `[${data.stride.start}:${data.stride.stop ?? ""}:${data.stride.step}]` : ""}>`;
+    case "ref":
+      return data.text ?? reference(references[data.index]);
   }
   return joined(pairs(texts(Object.entries(data).flat())), "{", "}", indent);
 }
 
 /** The ids of the streams in encoded data. */
 export function streamsIn(data, found = new Set()) {
-  if (data?.type === "stream") found.add(data.id);
-  else if (data && typeof data === "object") for (const part of Object.values(data)) streamsIn(part, found);
+  if (data?.type === "stream") {
+    found.add(data.id);
+  } else if (data && typeof data === "object") {
+    for (const part of Object.values(data)) streamsIn(part, found);
+  }
   return [...found];
 }
 
 function pairs(texts) {
-  return Array.from({ length: texts.length >> 1 }, (_, i) => `${texts[2 * i]}: ${texts[2 * i + 1]}`);
+  return Array.from(
+    { length: texts.length >> 1 },
+    (_, i) => `${texts[2 * i]}: ${texts[2 * i + 1]}`,
+  );
 }
 
 function joined(texts, open, close, indent) {
   const line = `${open}${texts.join(", ")}${close}`;
-  if (texts.length === 0 || (indent.length + line.length <= WIDE && !line.includes("\n"))) return line;
+  if (texts.length === 0 || (indent.length + line.length <= WIDE && !line.includes("\n"))) {
+    return line;
+  }
   return `${open}\n${texts.map((text) => `${indent}  ${text},\n`).join("")}${indent}${close}`;
 }
 
@@ -53,10 +75,14 @@ export function summary({ name, totalCount, totalSize }) {
 
 function reference(ref) {
   switch (ref?.type) {
-    case "execution": return `<execution ${ref.module}/${ref.target} ${ref.executionId}>`;
-    case "asset": return `<asset ${summary(ref.asset ?? ref)}>`;
-    case "input": return `<input ${ref.inputId}>`;
-    case "fragment": return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.size)}>`;
+    case "execution":
+      return `<execution ${ref.module}/${ref.target} ${ref.executionId}>`;
+    case "asset":
+      return `<asset ${summary(ref.asset ?? ref)}>`;
+    case "input":
+      return `<input ${ref.inputId}>`;
+    case "fragment":
+      return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.size)}>`;
   }
   return "<reference>";
 }
@@ -76,7 +102,11 @@ function frame(f) {
 
 /** A Value within a text. */
 export function shown(v) {
-  return v.type === "blob" ? `<${v.size} bytes>` : typeof v.data === "string" ? v.data : pretty(v.data, v.references);
+  return v.type === "blob"
+    ? `<${v.size} bytes>`
+    : typeof v.data === "string"
+      ? v.data
+      : pretty(v.data, v.references);
 }
 
 /** The text of a log entry: placeholders filled in, other values behind it. */
@@ -87,6 +117,9 @@ export function logText(entry) {
     used.add(name);
     return shown(entry.values[name]);
   });
-  const rest = Object.keys(entry.values).filter((name) => !used.has(name)).sort().map((name) => `${name}=${shown(entry.values[name])}`);
+  const rest = Object.keys(entry.values)
+    .filter((name) => !used.has(name))
+    .sort()
+    .map((name) => `${name}=${shown(entry.values[name])}`);
   return [text, ...rest].join(" ");
 }

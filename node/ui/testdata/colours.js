@@ -3,13 +3,32 @@ import assert from "node:assert/strict";
 
 const { coloured, plain } = await import("./log/colours.js");
 
-const shown = (text, before) => coloured(text, before).parts.map(({ text: part, name }) => [part, name]);
-assert.deepEqual(shown("\x1b[36msales\x1b[0m low"), [["sales", "fore-6"], [" low", ""]]);
-assert.deepEqual(shown("\x1b[1;91;44mx\x1b[39my\x1b[22;49mz"), [["x", "bold fore-1 back-4"], ["y", "bold back-4"], ["z", ""]]);
-assert.deepEqual(shown("\x1b[38;5;34mgreen\x1b[38;2;90;90;95mgrey\x1b[48;5;9mback"), [["green", "fore-2"], ["grey", "fore-7"], ["back", "fore-7 back-1"]]);
-assert.deepEqual(shown("second line", coloured("\x1b[31mfirst").style), [["second line", "fore-1"]]);
-assert.deepEqual(shown("\x1b[2J\x1b[38mend"), [["\x1b[2J", ""], ["end", "fore-7"]]);
-assert.deepEqual(shown("c", coloured("\x1b[1ma\x1b[0mb\x1b[32mc\x1b[4m").style), [["c", "fore-2 under"]]);
+const shown = (text, before) =>
+  coloured(text, before).parts.map(({ text: part, name }) => [part, name]);
+assert.deepEqual(shown("\x1b[36msales\x1b[0m low"), [
+  ["sales", "fore-6"],
+  [" low", ""],
+]);
+assert.deepEqual(shown("\x1b[1;91;44mx\x1b[39my\x1b[22;49mz"), [
+  ["x", "bold fore-1 back-4"],
+  ["y", "bold back-4"],
+  ["z", ""],
+]);
+assert.deepEqual(shown("\x1b[38;5;34mgreen\x1b[38;2;90;90;95mgrey\x1b[48;5;9mback"), [
+  ["green", "fore-2"],
+  ["grey", "fore-7"],
+  ["back", "fore-7 back-1"],
+]);
+assert.deepEqual(shown("second line", coloured("\x1b[31mfirst").style), [
+  ["second line", "fore-1"],
+]);
+assert.deepEqual(shown("\x1b[2J\x1b[38mend"), [
+  ["\x1b[2J", ""],
+  ["end", "fore-7"],
+]);
+assert.deepEqual(shown("c", coloured("\x1b[1ma\x1b[0mb\x1b[32mc\x1b[4m").style), [
+  ["c", "fore-2 under"],
+]);
 assert.deepEqual(shown("b", coloured("\x1b[1ma\x1b[m").style), [["b", ""]]);
 let style; // a text with thousands of lines, which ends each colour by itself, has no longer memory at its end than at its beginning
 for (let i = 0; i < 1000; i++) ({ style } = coloured(`\x1b[38;2;${i % 255};0;0mx\x1b[39m`, style));

@@ -6,14 +6,44 @@ globalThis.addEventListener = () => {};
 const { rounded, tableIn } = await import("./run/data.js");
 
 const dict = (...items) => ({ type: "dict", items });
-assert.deepEqual(tableIn([dict("name", "Ann", "age", 7), dict("name", "Joe", "age", null)]), { columns: ["name", "age"], rows: [["Ann", 7], ["Joe", null]], total: 2, width: 2 });
-assert.deepEqual(tableIn([dict("a", 1, "b", 2), dict("b", 3)]).rows, [[1, 2], [undefined, 3]]);
+assert.deepEqual(tableIn([dict("name", "Ann", "age", 7), dict("name", "Joe", "age", null)]), {
+  columns: ["name", "age"],
+  rows: [
+    ["Ann", 7],
+    ["Joe", null],
+  ],
+  total: 2,
+  width: 2,
+});
+assert.deepEqual(tableIn([dict("a", 1, "b", 2), dict("b", 3)]).rows, [
+  [1, 2],
+  [undefined, 3],
+]);
 assert.equal(tableIn(Array(1000).fill(dict("a", 1))).rows.length, 200);
-const none = [null, "text", [], [1, 2], [dict()], [dict("a", 1), 2], [dict(1, 2)], dict("a", 1), [dict("a", 1), dict("b", 1), dict("c", 1)], { type: "ref", index: 0 }];
+const none = [
+  null,
+  "text",
+  [],
+  [1, 2],
+  [dict()],
+  [dict("a", 1), 2],
+  [dict(1, 2)],
+  dict("a", 1),
+  [dict("a", 1), dict("b", 1), dict("c", 1)],
+  { type: "ref", index: 0 },
+];
 for (const data of none) assert.equal(tableIn(data), null, JSON.stringify(data));
 assert.equal(tableIn({ type: "ref", index: 0, table: "t" }), "t");
 
-const numbers = [[3, "3"], [1234567.891, "1234567.89"], [0.1 + 0.2, "0.3"], [12.3456789, "12.3457"], [0.000123456, "0.0001235"], [-1.5, "-1.5"], [1e20, "100000000000000000000"]];
+const numbers = [
+  [3, "3"],
+  [1234567.891, "1234567.89"],
+  [0.1 + 0.2, "0.3"],
+  [12.3456789, "12.3457"],
+  [0.000123456, "0.0001235"],
+  [-1.5, "-1.5"],
+  [1e20, "100000000000000000000"],
+];
 for (const [number, text] of numbers) assert.equal(rounded(number), text);
 process.stdout.write("passed");
 process.exit();

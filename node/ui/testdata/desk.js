@@ -13,23 +13,47 @@ for (const docstring of [
   "Adds up.\n\nsales: the export of the shop\nmonth: a day",
 ]) {
   const { text, fields } = helpOf(docstring, ["sales", "month"]);
-  assert.deepEqual([text, ...fields], ["Adds up.", ["sales", "the export of the shop"], ["month", "a day"]], docstring);
+  assert.deepEqual(
+    [text, ...fields],
+    ["Adds up.", ["sales", "the export of the shop"], ["month", "a day"]],
+    docstring,
+  );
 }
 assert.equal(helpOf("Note: it takes a while.", ["sales"]).text, "Note: it takes a while.");
 
-const number = fieldOf({ anyOf: [{ type: "number" }, { type: "null" }], exclusiveMinimum: 0, maximum: 9, examples: ["2.5"] });
+const number = fieldOf({
+  anyOf: [{ type: "number" }, { type: "null" }],
+  exclusiveMinimum: 0,
+  maximum: 9,
+  examples: ["2.5"],
+});
 assert.equal(hintsOf(number), "A number, at most 9 and more than 0. For example: 2.5.");
 assert.equal(read(number, " 1,5 "), "1.5");
 assert.throws(() => read(number, "1,500"), /two ways/);
 assert.equal(read(fieldOf({ title: "a decimal number" }), "1.000,50"), "1000.50");
 assert.throws(() => read(fieldOf({ title: "a decimal number" }), "1.200"), /two ways/);
-assert.equal(read(fieldOf({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"), "[1.125,2.5]");
-assert.equal(read(fieldOf({ type: "array", items: { type: "string", format: "date" } }), "31.12.2026\n2027-01-02"), '["2026-12-31","2027-01-02"]');
-assert.equal(read(fieldOf({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"), '["a, b","c"]');
+assert.equal(
+  read(fieldOf({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"),
+  "[1.125,2.5]",
+);
+assert.equal(
+  read(
+    fieldOf({ type: "array", items: { type: "string", format: "date" } }),
+    "31.12.2026\n2027-01-02",
+  ),
+  '["2026-12-31","2027-01-02"]',
+);
+assert.equal(
+  read(fieldOf({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"),
+  '["a, b","c"]',
+);
 assert.equal(read(fieldOf({ type: "array", items: { enum: [1, "x"] } }), "1\nx"), '[1,"x"]');
 
 assert.equal(csvOf([["=1+1", 'a;"b"', -1.5, null]], [], ";"), '\ufeff\'=1+1;"a;""b""";-1,5;\r\n');
-assert.deepEqual([0.1 + 0.2, 1234567.1 * 3, 2 ** 53 - 1, 1e-9].map((sum) => textOf(sum)), ["0.3", "3703701.3", "9007199254740991", "1e-9"]);
+assert.deepEqual(
+  [0.1 + 0.2, 1234567.1 * 3, 2 ** 53 - 1, 1e-9].map((sum) => textOf(sum)),
+  ["0.3", "3703701.3", "9007199254740991", "1e-9"],
+);
 
 process.stdout.write("passed");
 process.exit();

@@ -7,12 +7,16 @@ const at = (text) => Date.parse(text);
 const now = at("2026-12-24T18:00Z");
 assert.equal(due(at("2026-12-25T07:30Z"), "Europe/Berlin", now), "Tomorrow 08:30 (07:30 here)");
 assert.equal(due(at("2026-12-24T19:30Z"), "UTC", now), "Today 19:30");
-assert.equal(due(at("2026-12-24T23:30Z"), "Europe/Berlin", now), "Tomorrow 00:30 (Today 23:30 here)");
+assert.equal(
+  due(at("2026-12-24T23:30Z"), "Europe/Berlin", now),
+  "Tomorrow 00:30 (Today 23:30 here)",
+);
 assert.equal(due(at("2026-12-23T23:30Z"), "UTC", now), "Yesterday 23:30");
 assert.equal(due(at("2026-12-28T07:00Z"), "UTC", now), "Mon, Dec 28 07:00");
 assert.equal(due(at("2027-01-01T03:00Z"), "UTC", now), "Fri, Jan 1 2027 03:00");
 assert.equal(due(at("2026-12-25T07:30Z"), "Mars/Olympus", now), "Tomorrow 07:30");
-for (const night of ["2026-03-29", "2026-10-25"]) { // clocks change in Berlin
+for (const night of ["2026-03-29", "2026-10-25"]) {
+  // clocks change in Berlin
   const late = at(`${night}T00:00Z`) - 90 * 60_000; // 23:30 of the day before, or 00:30
   const seen = new Set();
   for (let hour = 0; hour < 72; hour++) {

@@ -5,8 +5,26 @@ globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
 const { grouped } = await import("./pages/failures.js");
 
-const run = (runId, createdAt, error, call) => ({ runId, createdAt, error, call, module: "m", target: "year", status: "failed" });
-const list = [run("A", 9, "KeyError: 7", "read(7)"), run("B", 8, "OSError"), run("C", 7, "KeyError: 8", "read(8)"), run("D", 6, "KeyError: 9"), run("E", 5, "KeyError: 7", "read(7)"), run("F", 4, "OSError: no")];
-assert.deepEqual(grouped(list).map((kind) => kind.runs.map((r) => r.runId).join("")), ["ACE", "B", "D", "F"]);
+const run = (runId, createdAt, error, call) => ({
+  runId,
+  createdAt,
+  error,
+  call,
+  module: "m",
+  target: "year",
+  status: "failed",
+});
+const list = [
+  run("A", 9, "KeyError: 7", "read(7)"),
+  run("B", 8, "OSError"),
+  run("C", 7, "KeyError: 8", "read(8)"),
+  run("D", 6, "KeyError: 9"),
+  run("E", 5, "KeyError: 7", "read(7)"),
+  run("F", 4, "OSError: no"),
+];
+assert.deepEqual(
+  grouped(list).map((kind) => kind.runs.map((r) => r.runId).join("")),
+  ["ACE", "B", "D", "F"],
+);
 process.stdout.write("passed");
 process.exit();

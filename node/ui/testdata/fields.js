@@ -14,13 +14,23 @@ for (const [value, shown, sent] of [
   assert.equal(encode(time, shown), JSON.stringify(sent));
 }
 for (const [type, given, sent] of [
-  ["number", ".5", "0.5"], ["number", "+5.", "5"], ["number", "-1.50e3", "-1.50e3"], ["integer", "007", "7"], ["integer", "0", "0"],
-  ["integer", ".5"], ["number", "."], ["number", "1,5", "1.5"], ["number", ""],
+  ["number", ".5", "0.5"],
+  ["number", "+5.", "5"],
+  ["number", "-1.50e3", "-1.50e3"],
+  ["integer", "007", "7"],
+  ["integer", "0", "0"],
+  ["integer", ".5"],
+  ["number", "."],
+  ["number", "1,5", "1.5"],
+  ["number", ""],
 ]) {
   if (sent) assert.equal(encode(kindOf({ type }), given), sent);
   else assert.throws(() => encode(kindOf({ type }), given), /is not a/);
 }
-for (const field of [kindOf({ type: "number" }), kindOf({ type: ["number", "string"], title: "a decimal number" })]) {
+for (const field of [
+  kindOf({ type: "number" }),
+  kindOf({ type: ["number", "string"], title: "a decimal number" }),
+]) {
   assert.throws(() => encode(field, "1.125", "2"), /two ways/);
   assert.equal(encode(field, "1.125", "1.125"), "1.125");
 }

@@ -4,8 +4,15 @@ import { during, factOf, parameters, parseFilter, toggled, withFact } from "./fi
 
 const read = (line) => parameters(parseFilter(line, 100 * 86_400_000));
 assert.deepEqual(read(""), {});
-assert.deepEqual(read("failed workflow:forecast since:2d"), { status: "failed", workflow: "forecast", since: 98 * 86_400_000 });
-assert.deepEqual(read('4711 by:"Ann Lee" waiting http://shop'), { status: "waiting", search: '4711 by:"Ann Lee" http://shop' });
+assert.deepEqual(read("failed workflow:forecast since:2d"), {
+  status: "failed",
+  workflow: "forecast",
+  since: 98 * 86_400_000,
+});
+assert.deepEqual(read('4711 by:"Ann Lee" waiting http://shop'), {
+  status: "waiting",
+  search: '4711 by:"Ann Lee" http://shop',
+});
 assert.throws(() => read("since:soon"), /is no time/);
 assert.throws(() => read("status:done"), /There is no state "done"/);
 assert.equal(toggled('failed by:"Ann Lee"', "failed"), 'by:"Ann Lee"');
@@ -14,7 +21,15 @@ assert.equal(during('4711 since:2d "no store"', 0, 0), '4711 "no store"');
 
 const noon = new Date(2026, 11, 24, 12, 0).getTime();
 const since = (text) => new Date(parameters(parseFilter(`since:${text}`, noon)).since);
-for (const [text, day, hour, minute] of [["today", 24, 0, 0], ["yesterday", 23, 0, 0], ["9:05", 24, 9, 5], ["18:30", 23, 18, 30], ['"yesterday 18:30"', 23, 18, 30], ["2026-12-20", 20, 0, 0], ["2026-12-20T07:10", 20, 7, 10]]) {
+for (const [text, day, hour, minute] of [
+  ["today", 24, 0, 0],
+  ["yesterday", 23, 0, 0],
+  ["9:05", 24, 9, 5],
+  ["18:30", 23, 18, 30],
+  ['"yesterday 18:30"', 23, 18, 30],
+  ["2026-12-20", 20, 0, 0],
+  ["2026-12-20T07:10", 20, 7, 10],
+]) {
   assert.equal(since(text).getTime(), new Date(2026, 11, day, hour, minute).getTime(), text);
 }
 assert.throws(() => since("25:00"), /is no time/);

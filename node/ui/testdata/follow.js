@@ -7,13 +7,30 @@ const open = new Set();
 globalThis.EventSource = class {
   static CLOSED = 2;
   readyState = 1;
-  constructor() { open.add(this); }
-  close() { this.readyState = 2; open.delete(this); }
-  refuse() { this.close(); this.onerror(); }
+  constructor() {
+    open.add(this);
+  }
+  close() {
+    this.readyState = 2;
+    open.delete(this);
+  }
+  refuse() {
+    this.close();
+    this.onerror();
+  }
 };
 let looked;
-globalThis.document = { hidden: true, addEventListener: (_, f) => { looked = f; }, removeEventListener() {} };
-const turn = (hidden) => { document.hidden = hidden; looked(); };
+globalThis.document = {
+  hidden: true,
+  addEventListener: (_, f) => {
+    looked = f;
+  },
+  removeEventListener() {},
+};
+const turn = (hidden) => {
+  document.hidden = hidden;
+  looked();
+};
 const { follow } = await import("./api.js");
 
 const end = follow("/x", { event() {} });

@@ -11,7 +11,10 @@ globalThis.fetch = async (_, { body }) => {
   const request = JSON.parse(body);
   sent.push(request);
   if (Math.abs(timeOf(request.requestId) - meshTime) > 600_000) {
-    return Response.json({ error: "expired", message: "too old", details: { logTime: String(meshTime) } }, { status: 409 });
+    return Response.json(
+      { error: "expired", message: "too old", details: { logTime: String(meshTime) } },
+      { status: 409 },
+    );
   }
   if (lost-- > 0) throw new TypeError("no reply");
   return Response.json({ runId: "R1" });
@@ -19,7 +22,10 @@ globalThis.fetch = async (_, { body }) => {
 const { insist } = await import("./api.js");
 
 assert.deepEqual(await insist("/api/x", { name: "a" }), { runId: "R1" });
-assert.deepEqual(sent.map((r) => r.name), ["a", "a", "a"]);
+assert.deepEqual(
+  sent.map((r) => r.name),
+  ["a", "a", "a"],
+);
 assert.notEqual(sent[0].requestId, sent[1].requestId);
 assert.equal(sent[1].requestId, sent[2].requestId);
 process.stdout.write("passed");

@@ -6,10 +6,16 @@ const listeners = {};
 let reloads = 0;
 let loads = 0;
 globalThis.document = { hidden: true };
-globalThis.addEventListener = (type, listener) => { listeners[type] = listener; };
+globalThis.addEventListener = (type, listener) => {
+  listeners[type] = listener;
+};
 
 function setLocation(url) {
-  globalThis.location = Object.assign(new URL(url, globalThis.location), { reload: () => { reloads++; } });
+  globalThis.location = Object.assign(new URL(url, globalThis.location), {
+    reload: () => {
+      reloads++;
+    },
+  });
 }
 globalThis.history = { replaceState: (_state, _title, url) => setLocation(url) };
 
@@ -39,7 +45,11 @@ for (const [opened, want, tokens] of [
 }
 
 // Back stays in the page within one link, and reloads it for another link or a login.
-for (const [url, want] of [["?run=R1&link=T1", 0], ["?link=T0", 1], ["report", 2]]) {
+for (const [url, want] of [
+  ["?run=R1&link=T1", 0],
+  ["?link=T0", 1],
+  ["report", 2],
+]) {
   setLocation(url);
   listeners.popstate();
   assert.equal(reloads, want, url);

@@ -10,6 +10,9 @@ const paths = Array.from({ length: 100 }, (_, i) => `/${i}`);
 const drawn = paths.map(live); // components are drawn first, and hold their documents afterwards
 for (const document of drawn) document.hold(1000);
 await new Promise((resolve) => setTimeout(resolve, 50));
-assert.deepEqual(paths.map((path) => live(path).value.value?.path), paths);
+assert.deepEqual(
+  paths.map((path) => live(path).value.value?.path),
+  paths,
+);
 process.stdout.write("passed");
 process.exit();

@@ -7,10 +7,17 @@ globalThis.addEventListener = () => {};
 const { find } = await import("./search.js");
 
 const entries = [
-  { name: "Runs" }, { name: "RdhZZgq", more: "forecast 30 failed" }, { name: "send_report", more: "shop daily" }, { name: "resend", more: "shop" }, { name: "report", more: "etl" },
+  { name: "Runs" },
+  { name: "RdhZZgq", more: "forecast 30 failed" },
+  { name: "send_report", more: "shop daily" },
+  { name: "resend", more: "shop" },
+  { name: "report", more: "etl" },
 ];
 const names = (text) => find(entries, text).map((e) => e.name);
-assert.deepEqual(names(""), entries.map((e) => e.name));
+assert.deepEqual(
+  names(""),
+  entries.map((e) => e.name),
+);
 assert.deepEqual(names("report"), ["report", "send_report"]);
 assert.deepEqual(names("SEND"), ["send_report", "resend"]);
 assert.deepEqual(names("shop re"), ["resend", "send_report"]); // both words, in any order

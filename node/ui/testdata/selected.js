@@ -5,7 +5,10 @@ globalThis.document = { hidden: true };
 globalThis.location = { hash: "" };
 globalThis.addEventListener = () => {};
 const { repeatable } = await import("./pages/selected.js");
-const ids = (...runs) => repeatable(runs.map(([runId, status, parent]) => ({ runId, status, parent }))).map((r) => r.runId);
+const ids = (...runs) =>
+  repeatable(runs.map(([runId, status, parent]) => ({ runId, status, parent }))).map(
+    (r) => r.runId,
+  );
 assert.deepEqual(ids(["C", "failed", "P"], ["P", "failed"], ["X", "completed"]), ["P", "X"]);
 assert.deepEqual(ids(["C", "failed", "P"], ["P", "running"]), ["C"]);
 assert.deepEqual(ids(["C", "failed", "P"]), ["C"]);

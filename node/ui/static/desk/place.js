@@ -4,7 +4,10 @@
 import { get, post } from "../api.js";
 import { html, signal, useEffect, useState } from "../view.js";
 
-const here = () => ({ name: decodeURIComponent(location.pathname.split("/").pop()), query: new URLSearchParams(location.search) });
+const here = () => ({
+  name: decodeURIComponent(location.pathname.split("/").pop()),
+  query: new URLSearchParams(location.search),
+});
 
 export const place = signal(here());
 
@@ -38,7 +41,8 @@ function withQuery(path, query) {
 export const asked = (path, query = {}) => withQuery(path, { ...query, link });
 
 /** The address of a view. */
-export const address = (name, query = {}) => withQuery(`./${encodeURIComponent(name)}`, { ...query, link });
+export const address = (name, query = {}) =>
+  withQuery(`./${encodeURIComponent(name)}`, { ...query, link });
 
 export function go(to) {
   history.pushState(null, "", to);
@@ -63,7 +67,10 @@ export function useAsked(path, pause, version) {
     let timer = null;
     let ended = false;
     const look = async () => {
-      const next = await get(path).then((value) => ({ value }), (error) => ({ error }));
+      const next = await get(path).then(
+        (value) => ({ value }),
+        (error) => ({ error }),
+      );
       if (ended) return;
       const passing = next.error && !(next.error.status >= 400 && next.error.status < 500);
       setFound((old) => (passing ? { ...next, value: old.value } : next));
@@ -71,7 +78,10 @@ export function useAsked(path, pause, version) {
       if (wait) timer = setTimeout(look, document.hidden ? Math.max(wait, 10_000) : wait);
     };
     look();
-    return () => { ended = true; clearTimeout(timer); };
+    return () => {
+      ended = true;
+      clearTimeout(timer);
+    };
   }, [path, version]);
   return found;
 }

@@ -21,11 +21,42 @@ function File({ run, file, open }) {
   const [shown, setShown] = useState(open);
   const url = at(pathOf(run, file.key));
   const pdf = /\.pdf$/i.test(file.path);
-  const seen = pdf ? navigator.pdfViewerEnabled : isImage(file.path) || /\.([ct]sv|txt|md|markdown|html?|json|log|xml)$/i.test(file.path);
-  return html`<ul class="rows"><li><span>${file.path} <small>${bytes(Number(file.size))}</small></span>
-      ${seen && !shown && html`<button class="link" aria-label=${`Show ${file.path}`} onClick=${() => setShown(true)}>Show</button>`}
-      <a class="button" href=${url} download=${nameOf(file)} aria-label=${`Download ${file.path}`}>Download</a></li></ul>
-    ${seen && shown && (pdf ? html`<iframe class="report" title=${file.path} src=${`${url}&pdf`}></iframe>` : html`<${Preview} path=${file.path} entry=${{ blobKey: file.key, size: file.size, url }} />`)}`;
+  const seen = pdf
+    ? navigator.pdfViewerEnabled
+    : isImage(file.path) || /\.([ct]sv|txt|md|markdown|html?|json|log|xml)$/i.test(file.path);
+  return html`
+    <ul class="rows">
+      <li>
+        <span>${file.path} <small>${bytes(Number(file.size))}</small></span>
+        ${
+          seen &&
+          !shown &&
+          html`
+            <button class="link" aria-label=${`Show ${file.path}`} onClick=${() => setShown(true)}>
+              Show
+            </button>
+          `
+        }
+        <a
+          class="button"
+          href=${url}
+          download=${nameOf(file)}
+          aria-label=${`Download ${file.path}`}
+        >
+          Download
+        </a>
+      </li>
+    </ul>
+    ${
+      seen &&
+      shown &&
+      (pdf
+        ? html`<iframe class="report" title=${file.path} src=${`${url}&pdf`}></iframe>`
+        : html`
+          <${Preview} path=${file.path} entry=${{ blobKey: file.key, size: file.size, url }} />
+        `)
+    }
+  `;
 }
 
 /** A table. All rows of a list of dicts can be downloaded; of a DataFrame, only the beginning is at hand. */
@@ -33,55 +64,145 @@ function Rows({ run, name, data, table, references }) {
   const [href, setHref] = useState(null);
   useEffect(() => {
     if (!Array.isArray(data)) return undefined;
-    const rows = data.map((row) => new Map(pairsOf(row))).map((row) => table.columns.map((column) => row.get(column)));
+    const rows = data
+      .map((row) => new Map(pairsOf(row)))
+      .map((row) => table.columns.map((column) => row.get(column)));
     const separator = (1.5).toLocaleString().includes(",") ? ";" : ","; // as the spreadsheets of that country expect it
-    const url = URL.createObjectURL(new Blob([csvOf([table.columns, ...rows], references, separator)], { type: "text/csv" }));
+    const url = URL.createObjectURL(
+      new Blob([csvOf([table.columns, ...rows], references, separator)], { type: "text/csv" }),
+    );
     setHref(url);
     return () => URL.revokeObjectURL(url);
   }, []);
-  const rows = table.rows.map((row) => row.map((cell) => (typeof cell === "number" || cell?.text ? cell : textOf(cell, references))));
-  return html`<${Table} ...${table} rows=${rows} />${href && html`<p><a class="button" href=${href} download=${`${name || run.target}.csv`}>Download the table</a></p>`}`;
+  const rows = table.rows.map((row) =>
+    row.map((cell) => (typeof cell === "number" || cell?.text ? cell : textOf(cell, references))),
+  );
+  return html`
+    <${Table} ...${table} rows=${rows} />
+    ${
+      href &&
+      html`
+        <p>
+          <a class="button" href=${href} download=${`${name || run.target}.csv`}>
+            Download the table
+          </a>
+        </p>
+      `
+    }
+  `;
 }
 
-const filesOf = (data, references) => (data?.type === "ref" && references[data.index]?.files.length > 0 ? references[data.index] : null);
+const filesOf = (data, references) =>
+  data?.type === "ref" && references[data.index]?.files.length > 0 ? references[data.index] : null;
 
 /** Whether a value needs more than a line. */
 function isLarge(data, references) {
   if (typeof data === "string") return data.includes("\n");
-  return Boolean(filesOf(data, references) || tableIn(data) || (pairsOf(data)?.flat() ?? itemsOf(data))?.some((part) => isLarge(part, references)));
+  return Boolean(
+    filesOf(data, references) ||
+    tableIn(data) ||
+    (pairsOf(data)?.flat() ?? itemsOf(data))?.some((part) => isLarge(part, references)),
+  );
 }
 
 function Part({ data, name, ...all }) {
   const { run, references, open } = all;
-  const more = (n, what) => n > 0 && html`<p class="quiet">${count(n, `more ${what}`)} cannot be shown here.</p>`;
+  const more = (n, what) =>
+    n > 0 && html`<p class="quiet">${count(n, `more ${what}`)} cannot be shown here.</p>`;
   const asset = filesOf(data, references);
   const table = tableIn(data);
   const pairs = pairsOf(data)?.slice(0, LISTED);
   const items = itemsOf(data)?.slice(0, LISTED);
-  if (asset) return html`${asset.files.map((file) => html`<${File} key=${file.path} run=${run} file=${file} open=${open.includes(file)} />`)}${more(asset.more, "file")}`;
-  if (table) return html`<${Rows} run=${run} name=${name} data=${data} table=${table} references=${references} />`;
-  if (pairs?.length === 0 || items?.length === 0) return html`<p class="quiet">The result is empty.</p>`;
+  if (asset) {
+    return html`
+      ${asset.files.map(
+        (file) => html`
+          <${File} key=${file.path} run=${run} file=${file} open=${open.includes(file)} />
+        `,
+      )}
+      ${more(asset.more, "file")}
+    `;
+  }
+  if (table) {
+    return html`
+      <${Rows} run=${run} name=${name} data=${data} table=${table} references=${references} />
+    `;
+  }
+  if (pairs?.length === 0 || items?.length === 0) {
+    return html`<p class="quiet">The result is empty.</p>`;
+  }
   if (pairs) {
-    const label = (key) => (/^[a-z]+(_[a-z]+)*$/.test(key) ? title(String(key)) : textOf(key, references));
+    const label = (key) =>
+      /^[a-z]+(_[a-z]+)*$/.test(key) ? title(String(key)) : textOf(key, references);
     const short = pairs.filter(([, part]) => !isLarge(part, references));
-    return html`${short.length > 0 && html`<dl>${short.map(([key, part]) => html`<dt>${label(key)}</dt><dd>${textOf(part, references)}</dd>`)}</dl>`}
-      ${pairs.filter((pair) => !short.includes(pair)).map(([key, part]) => html`<h3>${label(key)}</h3><${Part} ...${all} data=${part} name=${textOf(key, references)} />`)}${more(data.items.length / 2 - LISTED, "line")}`;
+    return html`
+      ${
+        short.length > 0 &&
+        html`
+          <dl>
+            ${short.map(
+              ([key, part]) => html`<dt>${label(key)}</dt><dd>${textOf(part, references)}</dd>`,
+            )}
+          </dl>
+        `
+      }
+      ${pairs
+        .filter((pair) => !short.includes(pair))
+        .map(
+          ([key, part]) => html`
+            <h3>${label(key)}</h3>
+            <${Part} ...${all} data=${part} name=${textOf(key, references)} />
+          `,
+        )}
+      ${more(data.items.length / 2 - LISTED, "line")}
+    `;
   }
   if (items) {
-    return html`${isLarge(data, references) ? items.map((item) => html`<${Part} ...${all} data=${item} name=${name} />`) : html`<ul>${items.map((item) => html`<li>${textOf(item, references)}</li>`)}</ul>`}
-      ${more(itemsOf(data).length - LISTED, "line")}`;
+    return html`
+      ${
+        isLarge(data, references)
+          ? items.map((item) => html`<${Part} ...${all} data=${item} name=${name} />`)
+          : html`<ul>${items.map((item) => html`<li>${textOf(item, references)}</li>`)}</ul>`
+      }
+      ${more(itemsOf(data).length - LISTED, "line")}
+    `;
   }
-  return typeof data === "string" && /^\s*#{1,3} \S/.test(data) ? html`<${Markdown} text=${data} />` : html`<p class="lines">${textOf(data, references)}</p>`;
+  return typeof data === "string" && /^\s*#{1,3} \S/.test(data)
+    ? html`<${Markdown} text=${data} />`
+    : html`<p class="lines">${textOf(data, references)}</p>`;
 }
 
 export function Result({ run }) {
   const { data, key, size, references } = run.result;
   const [loaded, setLoaded] = useState(key ? {} : { data });
-  useEffect(() => { if (key && size <= LOADABLE) get(pathOf(run, key)).then((all) => setLoaded({ data: all }), (error) => setLoaded({ error })); }, [key]);
-  if (key && size > LOADABLE) return html`<p>The result is too large to be shown.</p><${File} run=${run} file=${{ path: `${run.target}.json`, key, size }} />`;
+  useEffect(() => {
+    if (key && size <= LOADABLE) {
+      get(pathOf(run, key)).then(
+        (all) => setLoaded({ data: all }),
+        (error) => setLoaded({ error }),
+      );
+    }
+  }, [key]);
+  if (key && size > LOADABLE) {
+    return html`
+      <p>The result is too large to be shown.</p>
+      <${File} run=${run} file=${{ path: `${run.target}.json`, key, size }} />
+    `;
+  }
   if (loaded.error) return html`<p class="problem" role="alert">${plainly(loaded.error)}</p>`;
   if (loaded.data === undefined) return html`<p class="quiet">Loading…</p>`;
-  return loaded.data !== null && html`<h2>Result</h2><${Part} run=${run} data=${loaded.data} references=${references} open=${references.flatMap((r) => r.files).slice(0, OPEN)} />`;
+  return (
+    loaded.data !== null &&
+    html`
+      <h2>Result</h2>
+      <${Part}
+        run=${run}
+        data=${loaded.data}
+        references=${references}
+        open=${references.flatMap((r) => r.files).slice(0, OPEN)}
+      />
+    `
+  );
 }
 
 /** What the person has filled in. */
@@ -89,8 +210,17 @@ export function Given({ run }) {
   const shown = ({ data, key, references }) => {
     const files = references.flatMap((r) => r.files);
     if (files.length === 0) return key ? "(too long to be shown)" : textOf(data, references);
-    return files.map((file) => html`<div><a href=${at(pathOf(run, file.key))} download=${nameOf(file)}>${file.path}</a></div>`);
+    return files.map(
+      (file) => html`
+        <div><a href=${at(pathOf(run, file.key))} download=${nameOf(file)}>${file.path}</a></div>
+      `,
+    );
   };
   const given = run.given.filter((value) => value.data?.type !== "default" && shown(value) !== "");
-  return given.length > 0 && html`<dl>${given.map((value) => html`<dt>${title(value.name)}</dt><dd>${shown(value)}</dd>`)}</dl>`;
+  return (
+    given.length > 0 &&
+    html`
+      <dl>${given.map((value) => html`<dt>${title(value.name)}</dt><dd>${shown(value)}</dd>`)}</dl>
+    `
+  );
 }

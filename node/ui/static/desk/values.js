@@ -3,32 +3,53 @@
 import { Exact } from "../api.js";
 
 /** The pairs of a dict, the items of a list, tuple or set; null for anything else. */
-export const pairsOf = (data) => (data?.type === "dict" ? Array.from({ length: data.items.length / 2 }, (_, i) => data.items.slice(2 * i, 2 * i + 2)) : null);
-export const itemsOf = (data) => (Array.isArray(data) ? data : ["tuple", "set"].includes(data?.type) ? data.items : null);
+export const pairsOf = (data) =>
+  data?.type === "dict"
+    ? Array.from({ length: data.items.length / 2 }, (_, i) => data.items.slice(2 * i, 2 * i + 2))
+    : null;
+export const itemsOf = (data) =>
+  Array.isArray(data) ? data : ["tuple", "set"].includes(data?.type) ? data.items : null;
 
 /** Rounds to the 15 digits that spreadsheets show, so that 0.1 + 0.2 is 0.3. */
-const withoutNoise = (number) => (Math.abs(number) < 1e13 ? Number(number.toPrecision(15)) : number);
+const withoutNoise = (number) =>
+  Math.abs(number) < 1e13 ? Number(number.toPrecision(15)) : number;
 
 /** A value in one line. */
 export function textOf(data, references) {
   if (data === null || data === undefined) return "";
   if (typeof data === "boolean") return data ? "yes" : "no";
-  if (data instanceof Exact) return /^-?\d\.\d{15,16}e-\d+$/.test(data.text) ? textOf(Number(data.text)) : data.text;
+  if (data instanceof Exact) {
+    return /^-?\d\.\d{15,16}e-\d+$/.test(data.text) ? textOf(Number(data.text)) : data.text;
+  }
   if (typeof data === "number") return String(withoutNoise(data));
   if (typeof data !== "object") return String(data);
-  if (itemsOf(data)) return itemsOf(data).map((item) => textOf(item, references)).join(", ");
-  if (pairsOf(data)) return pairsOf(data).map((pair) => pair.map((part) => textOf(part, references)).join(": ")).join("; ");
+  if (itemsOf(data)) {
+    return itemsOf(data)
+      .map((item) => textOf(item, references))
+      .join(", ");
+  }
+  if (pairsOf(data)) {
+    return pairsOf(data)
+      .map((pair) => pair.map((part) => textOf(part, references)).join(": "))
+      .join("; ");
+  }
   if (data.type === "duration") return `${textOf(data.value)} seconds`;
   if (data.type === "datetime") return data.value.replace("T", " ");
   if (typeof data.value === "string") return data.value;
-  return data.text ?? (references[data.index]?.files.map((file) => file.path).join(", ") || "(this cannot be shown here)");
+  return (
+    data.text ??
+    (references[data.index]?.files.map((file) => file.path).join(", ") ||
+      "(this cannot be shown here)")
+  );
 }
 
 /** Rows as a file for spreadsheets, which take a text that begins like a formula for one. */
 export function csvOf(rows, references, separator) {
   const cell = (value) => {
     let text = textOf(value, references);
-    if (typeof value === "number" || value instanceof Exact || value?.type === "decimal") return separator === ";" ? text.replace(".", ",") : text;
+    if (typeof value === "number" || value instanceof Exact || value?.type === "decimal") {
+      return separator === ";" ? text.replace(".", ",") : text;
+    }
     if (/^[-+=@\t\r]/.test(text)) text = `'${text}`;
     return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };

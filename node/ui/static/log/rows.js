@@ -22,8 +22,11 @@ export class Rows {
    */
   constructor(scroller, { told, name, address, go }) {
     Object.assign(this, { scroller, told, name, address, go });
-    this.pool = new Pool(scroller.querySelector(".rows"), HEIGHT, make, (element, line) => this.#fill(element, line));
-    const on = (target, type, handler) => target.addEventListener(type, handler, { signal: this.#ends.signal });
+    this.pool = new Pool(scroller.querySelector(".rows"), HEIGHT, make, (element, line) =>
+      this.#fill(element, line),
+    );
+    const on = (target, type, handler) =>
+      target.addEventListener(type, handler, { signal: this.#ends.signal });
     on(scroller, "scroll", () => this.#scrolled());
     on(scroller, "mousedown", (event) => this.#press(event));
     on(scroller, "keydown", (event) => this.#key(event));
@@ -60,14 +63,18 @@ export class Rows {
 
   #follow(follows) {
     if (this.source) this.source.followed = follows;
-    if (this.#follows !== follows) this.#tell(this.#follows = follows);
+    if (this.#follows !== follows) this.#tell((this.#follows = follows));
   }
 
-  #tell() { this.told({ follows: this.#follows, selected: this.chosen().length }); }
+  #tell() {
+    this.told({ follows: this.#follows, selected: this.chosen().length });
+  }
 
   #scrolled() {
     const { scrollHeight, scrollTop, clientHeight } = this.scroller;
-    this.#follow((this.source.newest || this.#follows) && scrollHeight - scrollTop - clientHeight < HEIGHT);
+    this.#follow(
+      (this.source.newest || this.#follows) && scrollHeight - scrollTop - clientHeight < HEIGHT,
+    );
     if (scrollTop < NEAR && this.source.more && this.source.begun) this.source.up();
     if (scrollHeight - scrollTop - clientHeight < NEAR && !this.source.newest) this.source.down();
     this.soon();
@@ -93,9 +100,14 @@ export class Rows {
         scroller.scrollTop = found * HEIGHT - scroller.clientHeight / 2;
         this.#select({ from: lines[found].n, to: lines[found].n });
         this.line = null;
-      } else if (this.source.newest) this.show(this.source, null); // it is gone, and nothing came after it
-    } else if (this.#follows) scroller.scrollTop = scroller.scrollHeight;
-    else if (first !== this.#first) scroller.scrollTop += (this.#first - first) * HEIGHT; // what a person reads stays where it is
+      } else if (this.source.newest) {
+        this.show(this.source, null);
+      } // it is gone, and nothing came after it
+    } else if (this.#follows) {
+      scroller.scrollTop = scroller.scrollHeight;
+    } else if (first !== this.#first) {
+      scroller.scrollTop += (this.#first - first) * HEIGHT;
+    } // what a person reads stays where it is
     this.#first = first;
     pool.show(scroller, lines, (line) => line.n);
   }
@@ -109,14 +121,19 @@ export class Rows {
     element.line = line;
     put(at, "textContent", clock(line.at));
     at.href = this.address(line);
-    const parts = line.style || line.text.includes("\x1b[") ? coloured(line.text, line.style).parts : [{ text: line.text, name: "" }];
-    text.replaceChildren(...parts.map((part) => {
-      if (!part.name) return visible(part.text);
-      const span = document.createElement("i");
-      span.className = part.name;
-      span.textContent = visible(part.text);
-      return span;
-    }));
+    const parts =
+      line.style || line.text.includes("\x1b[")
+        ? coloured(line.text, line.style).parts
+        : [{ text: line.text, name: "" }];
+    text.replaceChildren(
+      ...parts.map((part) => {
+        if (!part.name) return visible(part.text);
+        const span = document.createElement("i");
+        span.className = part.name;
+        span.textContent = visible(part.text);
+        return span;
+      }),
+    );
   }
 
   #has(n) {
@@ -135,7 +152,9 @@ export class Rows {
   chosen() {
     if (!this.#selected) return [];
     const { lines } = this.source;
-    const [from, to] = Object.values(this.#selected).sort((a, b) => a - b).map((n) => Math.max(0, n - lines[0].n));
+    const [from, to] = Object.values(this.#selected)
+      .sort((a, b) => a - b)
+      .map((n) => Math.max(0, n - lines[0].n));
     return lines.slice(from, to + 1);
   }
 
@@ -155,7 +174,9 @@ export class Rows {
       const box = this.scroller.getBoundingClientRect();
       const beyond = Math.min(0, last.clientY - box.top) + Math.max(0, last.clientY - box.bottom);
       if (beyond && dragged) this.scroller.scrollTop += beyond;
-      const y = Math.min(box.bottom - 1, Math.max(box.top, last.clientY)) - this.pool.box.getBoundingClientRect().top;
+      const y =
+        Math.min(box.bottom - 1, Math.max(box.top, last.clientY)) -
+        this.pool.box.getBoundingClientRect().top;
       const { lines } = this.source;
       const to = lines[Math.min(lines.length - 1, Math.max(0, Math.floor(y / HEIGHT)))].n;
       if (to === n && !dragged) return;
@@ -165,33 +186,64 @@ export class Rows {
       if (this.#selected?.from !== n || this.#selected.to !== to) this.#select({ from: n, to });
     };
     const timer = setInterval(extend, 50); // goes on while the mouse rests beyond an edge
-    addEventListener("mousemove", (moved) => { last = moved; extend(); }, { signal: drag.signal });
-    addEventListener("mouseup", () => {
-      clearInterval(timer);
-      drag.abort();
-      this.scroller.classList.remove("dragged");
-      if (!dragged) this.#select(getSelection().toString() ? null : { from: n, to: n });
-    }, { signal: drag.signal });
+    addEventListener(
+      "mousemove",
+      (moved) => {
+        last = moved;
+        extend();
+      },
+      { signal: drag.signal },
+    );
+    addEventListener(
+      "mouseup",
+      () => {
+        clearInterval(timer);
+        drag.abort();
+        this.scroller.classList.remove("dragged");
+        if (!dragged) this.#select(getSelection().toString() ? null : { from: n, to: n });
+      },
+      { signal: drag.signal },
+    );
   }
 
   #key(event) {
     const { lines } = this.source;
-    if (event.key === "Escape" && this.#selected) this.#select(null);
-    else if (event.key === "a" && (event.ctrlKey || event.metaKey) && lines.length > 0) this.#select({ from: lines[0].n, to: lines.at(-1).n });
-    else if ((event.key === "Home" && this.source.more) || event.key === "End") this.go(event.key === "End");
-    else return;
+    if (event.key === "Escape" && this.#selected) {
+      this.#select(null);
+    } else if (event.key === "a" && (event.ctrlKey || event.metaKey) && lines.length > 0) {
+      this.#select({ from: lines[0].n, to: lines.at(-1).n });
+    } else if ((event.key === "Home" && this.source.more) || event.key === "End") {
+      this.go(event.key === "End");
+    } else {
+      return;
+    }
     event.preventDefault();
   }
 
   #copy(event) {
-    if (!this.#selected || getSelection().toString() || document.activeElement?.matches("input, textarea")) return;
-    event.clipboardData.setData("text/plain", this.chosen().map(({ text }) => visible(plain(text))).join("\n"));
+    if (
+      !this.#selected ||
+      getSelection().toString() ||
+      document.activeElement?.matches("input, textarea")
+    ) {
+      return;
+    }
+    event.clipboardData.setData(
+      "text/plain",
+      this.chosen()
+        .map(({ text }) => visible(plain(text)))
+        .join("\n"),
+    );
     event.preventDefault();
   }
 }
 
 function make() {
   const element = document.createElement("div");
-  element.append(document.createElement("a"), document.createElement("span"), document.createElement("code"));
+  element.append(
+    document.createElement("a"),
+    document.createElement("span"),
+    document.createElement("code"),
+  );
   return element;
 }

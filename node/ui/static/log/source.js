@@ -14,7 +14,13 @@ const OVER = 5000; // the same after the end of the run
 export function merge(lines, fresh) {
   for (const line of fresh) {
     let at = lines.length;
-    while (at > Math.max(0, lines.length - PAGE) && lines[at - 1].at > line.at && lines[at - 1].step !== line.step) lines[--at].n++;
+    while (
+      at > Math.max(0, lines.length - PAGE) &&
+      lines[at - 1].at > line.at &&
+      lines[at - 1].step !== line.step
+    ) {
+      lines[--at].n++;
+    }
     line.n -= lines.length - at;
     lines.splice(at, 0, line);
   }
@@ -38,8 +44,13 @@ export class Source {
   /** filter has steps, level and text. from is the time of the line to begin with, null for the newest. over() tells whether the run is; changed() is called after each change. */
   constructor(run, filter, from, { over, changed }) {
     Object.assign(this, { over, changed });
-    this.query = { run, patience: 2000, ...(filter.steps && { steps: filter.steps }), ...(filter.level > 0 && { level: filter.level }),
-      ...(filter.text && { grep: `(?i)${filter.text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}` }) };
+    this.query = {
+      run,
+      patience: 2000,
+      ...(filter.steps && { steps: filter.steps }),
+      ...(filter.level > 0 && { level: filter.level }),
+      ...(filter.text && { grep: `(?i)${filter.text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}` }),
+    };
     if (from !== null) {
       this.#earlier = from > 0 ? { until: from } : null;
       this.#later = { from };
@@ -59,7 +70,9 @@ export class Source {
   }
 
   /** Whether there are lines before the first, or were not looked for yet. */
-  get more() { return this.#earlier !== null; }
+  get more() {
+    return this.#earlier !== null;
+  }
 
   /** What selects the same lines in other requests. */
   get selects() {
@@ -125,7 +138,9 @@ export class Source {
         if (this.newest) delete this.#later.from; // what comes late belongs here, too
         const fresh = this.#fresh(page.logs, (this.lines.at(-1)?.n ?? 0) + 1, 1);
         merge(this.lines, fresh);
-        if (this.lines.length > KEPT && (this.followed || !live)) this.#drop(this.lines.splice(0, this.#border(this.lines.length - KEPT)), true);
+        if (this.lines.length > KEPT && (this.followed || !live)) {
+          this.#drop(this.lines.splice(0, this.#border(this.lines.length - KEPT)), true);
+        }
         if (fresh.length > 0) this.changed();
         more = page.more && fresh.length === 0;
       }
@@ -161,28 +176,46 @@ export class Source {
 
   /** Makes lines of entries that are not there yet, numbered from a number on in one direction. */
   #fresh(entries, from, direction) {
-    const lines = entries.filter(({ id }) => !id || !this.#ids.has(id)).flatMap((entry) => {
-      if (entry.id) this.#ids.add(entry.id);
-      const step = Number(entry.executionId.split(":")[1]);
-      let style; // in which the line above has ended
-      return logText(entry).replace(/\n$/, "").split("\n").map((text) => {
-        const line = { n: 0, id: entry.id, at: entry.timestamp, step, level: entry.level, text, style };
-        if (text.includes("\x1b[")) ({ style } = coloured(text, style));
-        return line;
+    const lines = entries
+      .filter(({ id }) => !id || !this.#ids.has(id))
+      .flatMap((entry) => {
+        if (entry.id) this.#ids.add(entry.id);
+        const step = Number(entry.executionId.split(":")[1]);
+        let style; // in which the line above has ended
+        return logText(entry)
+          .replace(/\n$/, "")
+          .split("\n")
+          .map((text) => {
+            const line = {
+              n: 0,
+              id: entry.id,
+              at: entry.timestamp,
+              step,
+              level: entry.level,
+              text,
+              style,
+            };
+            if (text.includes("\x1b[")) ({ style } = coloured(text, style));
+            return line;
+          });
       });
-    });
     const first = direction < 0 ? from - lines.length + 1 : from;
-    lines.forEach((line, i) => { line.n = first + i; });
+    lines.forEach((line, i) => {
+      line.n = first + i;
+    });
     return lines;
   }
 
   /** Looks for new lines from time to time, as long as the page is in sight. */
   #look() {
     if (this.#ended) return;
-    this.#timer = setTimeout(async () => {
-      if (!document.hidden && (this.newest || (this.followed && this.begun))) await this.down();
-      else if (!this.begun) await this.up();
-      this.#look();
-    }, this.over() ? OVER : EVERY);
+    this.#timer = setTimeout(
+      async () => {
+        if (!document.hidden && (this.newest || (this.followed && this.begun))) await this.down();
+        else if (!this.begun) await this.up();
+        this.#look();
+      },
+      this.over() ? OVER : EVERY,
+    );
   }
 }

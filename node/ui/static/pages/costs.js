@@ -7,54 +7,163 @@ import { html } from "../view.js";
 
 const KINDS = ["workflow", "task", "person", "label", "node"];
 const SPANS = [1, 7, 30, 90]; // days
-const MINUTE = 60_000, DAY = 1440 * MINUTE;
+const MINUTE = 60_000,
+  DAY = 1440 * MINUTE;
 const NOISE = 10; // percent of a trend
 
 export function Costs({ workspace, query }) {
   const by = query.by || "workflow";
   const days = SPANS.find((n) => String(n) === query.days) ?? 30;
   const since = Math.floor(Date.now() / (10 * MINUTE)) * 10 * MINUTE - days * DAY; // the same for a while, as it is a part of the address
-  const asked = new URLSearchParams({ workspaceId: workspace, by, since, ...(query.workflow && { workflow: query.workflow }) });
+  const asked = new URLSearchParams({
+    workspaceId: workspace,
+    by,
+    since,
+    ...(query.workflow && { workflow: query.workflow }),
+  });
   const { value: doc, problem } = useLive(`/api/costs?${asked}`, MINUTE);
-  const chip = (text, pressed, change) => html`<button key=${text} class="chip" aria-pressed=${pressed} onClick=${() => refine(change)}>${text}</button>`;
-  return html`<div class="page costs">
-    <div class="top"><h1>Costs${query.workflow && ` of ${query.workflow}`}</h1>
-      ${query.workflow && html`<a class="button" href=${href("costs", [], { days: query.days })}>All workflows</a>`}<a class="button" href=${`api/costs.csv?${asked}`} download>CSV</a></div>
-    <div class="filter"><span role="group" aria-label="A row for each">${KINDS.map((kind) => chip(`by ${kind}`, by.split(":")[0] === kind, { by: kind }))}</span>
-      <span role="group" aria-label="Time">${SPANS.map((n) => chip(count(n, "day"), n === days, { days: n }))}</span></div>
-    ${problem && html`<p class="problem">${problem}</p>`}
-    ${doc?.rows.length === 0 && html`<p class="quiet">No attempt has finished in this time.</p>`}
-    ${doc?.rows.length > 0 && html`<div class="wide" tabindex="0" role="region" aria-label="Costs"><table>
-      <thead><tr>${[by.split(":")[0], "runs", "processor", "share", "a run", "over time", "memory", "highest", "over time", "read", "written"].map((head, i) => html`<th key=${i}>${head}</th>`)}</tr></thead>
-      <tbody>${doc.rows.map((row) => html`<${Row} key=${row.name} row=${row} total=${doc.total}
-        name=${doc.by === "workflow" ? html`<a href=${href("costs", [], { days: query.days, by: "task", workflow: row.name })}>${row.name}</a>` : row.name || "(none)"} />`)}</tbody>
-      ${doc.rows.length > 1 && html`<tfoot><${Row} row=${doc.total} name="All" /></tfoot>`}</table></div>
-      ${doc.more > 0 && html`<p class="wait">${count(doc.more, "smaller row")} not shown. The sum and the CSV have them.</p>`}
-      <p class="quiet">Finished attempts count. "A run" and "memory" are medians, and a percentage compares the later half of the runs with the earlier half. <a href="docs/costs">What is measured</a></p>`}
-  </div>`;
+  const chip = (text, pressed, change) => html`
+    <button key=${text} class="chip" aria-pressed=${pressed} onClick=${() => refine(change)}>
+      ${text}
+    </button>
+  `;
+  return html`
+    <div class="page costs">
+      <div class="top">
+        <h1>Costs${query.workflow && ` of ${query.workflow}`}</h1>
+        ${
+          query.workflow &&
+          html`<a class="button" href=${href("costs", [], { days: query.days })}>All workflows</a>`
+        }
+        <a class="button" href=${`api/costs.csv?${asked}`} download>CSV</a>
+      </div>
+      <div class="filter">
+        <span role="group" aria-label="A row for each">
+          ${KINDS.map((kind) => chip(`by ${kind}`, by.split(":")[0] === kind, { by: kind }))}
+        </span>
+        <span role="group" aria-label="Time">
+          ${SPANS.map((n) => chip(count(n, "day"), n === days, { days: n }))}
+        </span>
+      </div>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${doc?.rows.length === 0 && html`<p class="quiet">No attempt has finished in this time.</p>`}
+      ${
+        doc?.rows.length > 0 &&
+        html`
+          <div class="wide" tabindex="0" role="region" aria-label="Costs">
+            <table>
+              <thead>
+                <tr>
+                  ${[
+                    by.split(":")[0],
+                    "runs",
+                    "processor",
+                    "share",
+                    "a run",
+                    "over time",
+                    "memory",
+                    "highest",
+                    "over time",
+                    "read",
+                    "written",
+                  ].map((head, i) => html`<th key=${i}>${head}</th>`)}
+                </tr>
+              </thead>
+              <tbody>
+                ${doc.rows.map(
+                  (row) => html`
+                    <${Row}
+                      key=${row.name}
+                      row=${row}
+                      total=${doc.total}
+                      name=${
+                        doc.by === "workflow"
+                          ? html`
+                            <a
+                              href=${href("costs", [], {
+                                days: query.days,
+                                by: "task",
+                                workflow: row.name,
+                              })}
+                            >
+                              ${row.name}
+                            </a>
+                          `
+                          : row.name || "(none)"
+                      }
+                    />
+                  `,
+                )}
+              </tbody>
+              ${doc.rows.length > 1 && html`<tfoot><${Row} row=${doc.total} name="All" /></tfoot>`}
+            </table>
+          </div>
+          ${
+            doc.more > 0 &&
+            html`
+              <p class="wait">
+                ${count(doc.more, "smaller row")} not shown. The sum and the CSV have them.
+              </p>
+            `
+          }
+          <p class="quiet">
+            Finished attempts count. "A run" and "memory" are medians, and a percentage compares the
+            later half of the runs with the earlier half. <a href="docs/costs">What is measured</a>
+          </p>
+        `
+      }
+    </div>
+  `;
 }
 
 function Row({ row: r, name, total }) {
   const share = total && Math.round((100 * r.cpuMs) / Math.max(1, total.cpuMs));
-  return html`<tr><th scope="row">${name}${r.outOfMemory > 0 && html` <span class="bad">${r.outOfMemory} out of memory</span>`}</th>
-    <td>${r.runs.toLocaleString("en")}</td>
-    <td>${duration(r.cpuMs)}</td><td>${total && `${share} %`}</td>
-    <td>${duration(r.cpuMsMedian)}<${Trend} percent=${total && r.cpuTrend} /></td>
-    <td><${Bars} values=${r.cpuMsOverTime} name="Processor time" text=${duration} /></td>
-    <td>${r.memoryMedian > 0 && bytes(r.memoryMedian)}<${Trend} percent=${total && r.memoryTrend} /></td>
-    <td title=${r.exact ? null : "at least"}>${r.memoryHighest > 0 && `${r.exact ? "" : "≥ "}${bytes(r.memoryHighest)}`}</td>
-    <td><${Bars} values=${r.memoryOverTime} name="Memory" text=${bytes} /></td>
-    <td>${bytes(r.readBytes)}</td><td>${bytes(r.writtenBytes)}</td></tr>`;
+  return html`
+    <tr>
+      <th scope="row">
+        ${name}
+        ${r.outOfMemory > 0 && html` <span class="bad">${r.outOfMemory} out of memory</span>`}
+      </th>
+      <td>${r.runs.toLocaleString("en")}</td>
+      <td>${duration(r.cpuMs)}</td>
+      <td>${total && `${share} %`}</td>
+      <td>${duration(r.cpuMsMedian)}<${Trend} percent=${total && r.cpuTrend} /></td>
+      <td><${Bars} values=${r.cpuMsOverTime} name="Processor time" text=${duration} /></td>
+      <td>
+        ${r.memoryMedian > 0 && bytes(r.memoryMedian)}
+        <${Trend} percent=${total && r.memoryTrend} />
+      </td>
+      <td title=${r.exact ? null : "at least"}>
+        ${r.memoryHighest > 0 && `${r.exact ? "" : "≥ "}${bytes(r.memoryHighest)}`}
+      </td>
+      <td><${Bars} values=${r.memoryOverTime} name="Memory" text=${bytes} /></td>
+      <td>${bytes(r.readBytes)}</td>
+      <td>${bytes(r.writtenBytes)}</td>
+    </tr>
+  `;
 }
 
 function Trend({ percent }) {
-  return Math.abs(percent ?? 0) >= NOISE && html` <span class="quiet">${percent > 0 ? "+" : "−"}${Math.abs(percent)} %</span>`;
+  return (
+    Math.abs(percent ?? 0) >= NOISE &&
+    html` <span class="quiet">${percent > 0 ? "+" : "−"}${Math.abs(percent)} %</span>`
+  );
 }
 
 /** A bar for each part of the time, the latest at the right. */
 function Bars({ values, name, text }) {
   const most = Math.max(...values);
   const said = `${name}: the highest bar is ${text(most)}`;
-  const path = values.map((n, i) => (n > 0 ? `M${3 * i + 1} 18v-${Math.max(1, (18 * n) / most).toFixed(1)}` : "")).join("");
-  return most > 0 && html`<svg viewBox="0 0 ${3 * values.length} 18" role="img" aria-label=${said}><title>${said}</title><path d=${path} /></svg>`;
+  const path = values
+    .map((n, i) => (n > 0 ? `M${3 * i + 1} 18v-${Math.max(1, (18 * n) / most).toFixed(1)}` : ""))
+    .join("");
+  return (
+    most > 0 &&
+    html`
+      <svg viewBox="0 0 ${3 * values.length} 18" role="img" aria-label=${said}>
+        <title>${said}</title>
+        <path d=${path} />
+      </svg>
+    `
+  );
 }

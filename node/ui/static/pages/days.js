@@ -16,30 +16,106 @@ export function dayOf(counts) {
   const states = WORDS.filter((state) => counts?.[state]);
   if (states.length === 0) return { kind: "", text: "no runs" };
   const kind = BAD.some((state) => counts[state]) ? "failed" : states[0];
-  const share = kind === "failed" ? BAD.reduce((n, state) => n + (counts[state] ?? 0), 0) / states.reduce((n, state) => n + counts[state], 0) : 1;
-  return { kind, share, text: states.map((state) => `${counts[state].toLocaleString("en")} ${state}`).join(", ") };
+  const share =
+    kind === "failed"
+      ? BAD.reduce((n, state) => n + (counts[state] ?? 0), 0) /
+        states.reduce((n, state) => n + counts[state], 0)
+      : 1;
+  return {
+    kind,
+    share,
+    text: states.map((state) => `${counts[state].toLocaleString("en")} ${state}`).join(", "),
+  };
 }
 
 export function Days({ workspace }) {
   const timezone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const { value: doc, problem } = useLive(`/api/days?${new URLSearchParams({ workspaceId: workspace, days: DAYS, timezone })}`, 60_000);
+  const { value: doc, problem } = useLive(
+    `/api/days?${new URLSearchParams({ workspaceId: workspace, days: DAYS, timezone })}`,
+    60_000,
+  );
   const rows = Object.entries(doc?.workflows ?? {}).sort(([a], [b]) => a.localeCompare(b));
   const box = useRef(null);
-  useEffect(() => { if (box.current) box.current.scrollLeft = box.current.scrollWidth; }, [rows.length > 0]); // today is in sight
-  const shortNames = Object.fromEntries(rows.map(([name]) => [name, rows.filter(([other]) => other.endsWith(`/${name.split("/").pop()}`)).length > 1 ? name : name.split("/").pop()]));
+  useEffect(() => {
+    if (box.current) box.current.scrollLeft = box.current.scrollWidth;
+  }, [rows.length > 0]); // today is in sight
+  const shortNames = Object.fromEntries(
+    rows.map(([name]) => [
+      name,
+      rows.filter(([other]) => other.endsWith(`/${name.split("/").pop()}`)).length > 1
+        ? name
+        : name.split("/").pop(),
+    ]),
+  );
   const link = (name, i) => {
     const day = (ms) => new Date(ms).toLocaleDateString("sv"); // as in 2026-12-24
-    return href("runs", [], { q: `workflow:${name} since:${day(doc.days[i])}${doc.days[i + 1] ? ` until:${day(doc.days[i + 1])}` : ""}` });
+    return href("runs", [], {
+      q: `workflow:${name} since:${day(doc.days[i])}${doc.days[i + 1] ? ` until:${day(doc.days[i + 1])}` : ""}`,
+    });
   };
-  return html`<div class="page">
-    <div class="top"><h1>The last ${DAYS} days</h1><a class="button" href=${href("workflows")}>Workflows</a></div>
-    ${problem && html`<p class="problem">${problem}</p>`}
-    ${doc && rows.length === 0 && html`<p class="quiet">Nothing has run.</p>`}
-    ${rows.length > 0 && html`<div class="wide" ref=${box}><table class="days"><thead><tr><th>${count(rows.length, "workflow")}</th>${doc.days.map((at, i) => ((doc.days.length - 1 - i) % 7 === 0 ? html`<th key=${at}>${DAY.format(at)}</th>` : html`<td key=${at}></td>`))}</tr></thead>
-      <tbody>${rows.map(([name, days]) => html`<tr key=${name} onKeyDown=${along}><th scope="row" title=${name}>${shortNames[name]}</th>${days.map((counts, i) => {
-        const { kind, share, text } = dayOf(counts);
-        const said = `${DAY.format(doc.days[i])}: ${text}`;
-        return html`<td key=${i}>${kind ? html`<a href=${link(name, i)} title=${said} aria-label=${said} tabindex=${i === days.findLastIndex((some) => dayOf(some).kind) ? 0 : -1}><i class=${`day ${kind}`} style=${{ opacity: 0.4 + 0.6 * share }}></i></a>` : ""}</td>`;
-      })}</tr>`)}</tbody></table></div>`}
-  </div>`;
+  return html`
+    <div class="page">
+      <div class="top">
+        <h1>The last ${DAYS} days</h1>
+        <a class="button" href=${href("workflows")}>Workflows</a>
+      </div>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${doc && rows.length === 0 && html`<p class="quiet">Nothing has run.</p>`}
+      ${
+        rows.length > 0 &&
+        html`
+          <div class="wide" ref=${box}>
+            <table class="days">
+              <thead>
+                <tr>
+                  <th>${count(rows.length, "workflow")}</th>
+                  ${doc.days.map((at, i) =>
+                    (doc.days.length - 1 - i) % 7 === 0
+                      ? html`<th key=${at}>${DAY.format(at)}</th>`
+                      : html`<td key=${at}></td>`,
+                  )}
+                </tr>
+              </thead>
+              <tbody>
+                ${rows.map(
+                  ([name, days]) => html`
+                    <tr key=${name} onKeyDown=${along}>
+                      <th scope="row" title=${name}>${shortNames[name]}</th>
+                      ${days.map((counts, i) => {
+                        const { kind, share, text } = dayOf(counts);
+                        const said = `${DAY.format(doc.days[i])}: ${text}`;
+                        return html`
+                          <td key=${i}>
+                            ${
+                              kind
+                                ? html`
+                                  <a
+                                    href=${link(name, i)}
+                                    title=${said}
+                                    aria-label=${said}
+                                    tabindex=${
+                                      i === days.findLastIndex((some) => dayOf(some).kind) ? 0 : -1
+                                    }
+                                  >
+                                    <i
+                                      class=${`day ${kind}`}
+                                      style=${{ opacity: 0.4 + 0.6 * share }}
+                                    ></i>
+                                  </a>
+                                `
+                                : ""
+                            }
+                          </td>
+                        `;
+                      })}
+                    </tr>
+                  `,
+                )}
+              </tbody>
+            </table>
+          </div>
+        `
+      }
+    </div>
+  `;
 }

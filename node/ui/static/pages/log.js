@@ -11,17 +11,43 @@ export function LogPage({ workspace, parts: [run], query }) {
   const step = model.root;
   useEffect(() => {
     heading.value = step ? `${step.name} · output` : "";
-    return () => { heading.value = ""; };
+    return () => {
+      heading.value = "";
+    };
   }, [step?.name]);
-  if (problem) return html`<div class="page"><h1>${run}</h1><p class="problem">${problem}</p></div>`;
+  if (problem) {
+    return html`<div class="page"><h1>${run}</h1><p class="problem">${problem}</p></div>`;
+  }
   const error = model.complete && model.cause?.step.last.error;
   const { q, level, steps, line } = query;
-  return html`<div class="log-page">
-    <header>
-      <p class="crumbs"><a href=${href("runs")}>Runs</a> / <a href=${href("run", [run])}>${step?.name ?? run}</a></p>
-      <h1>${step && html`<i class=${`state ${step.state}`} title=${step.state}></i>`}${step?.name ?? "…"}<code>${run}</code></h1>
-      ${error && html`<p class="failure"><a class="bad" href=${href("run", [run])}>${error.type.split(".").pop()}: ${error.message}</a></p>`}
-    </header>
-    <${Log} run=${run} model=${model} version=${version} wanted=${{ q, level, steps: steps ?? "", line }} want=${refine} />
-  </div>`;
+  return html`
+    <div class="log-page">
+      <header>
+        <p class="crumbs">
+          <a href=${href("runs")}>Runs</a> / <a href=${href("run", [run])}>${step?.name ?? run}</a>
+        </p>
+        <h1>
+          ${step && html`<i class=${`state ${step.state}`} title=${step.state}></i>`}
+          ${step?.name ?? "…"}<code>${run}</code>
+        </h1>
+        ${
+          error &&
+          html`
+            <p class="failure">
+              <a class="bad" href=${href("run", [run])}>
+                ${error.type.split(".").pop()}: ${error.message}
+              </a>
+            </p>
+          `
+        }
+      </header>
+      <${Log}
+        run=${run}
+        model=${model}
+        version=${version}
+        wanted=${{ q, level, steps: steps ?? "", line }}
+        want=${refine}
+      />
+    </div>
+  `;
 }

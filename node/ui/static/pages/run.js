@@ -17,7 +17,13 @@ import { Timeline } from "../run/timeline.js";
 import { html, useEffect, useState } from "../view.js";
 
 /** What is shown of the steps. The one that the address does not name is the first. */
-const TABS = { "": "Steps", graph: "Graph", streams: "Streams", metrics: "Metrics", files: "Files" };
+const TABS = {
+  "": "Steps",
+  graph: "Graph",
+  streams: "Streams",
+  metrics: "Metrics",
+  files: "Files",
+};
 
 export function Run({ workspace, parts: [run], query }) {
   const tab = query.tab in TABS ? query.tab : "";
@@ -27,17 +33,33 @@ export function Run({ workspace, parts: [run], query }) {
   const version = changed.value; // a component with the same properties is not drawn again, and the model stays the same object
   const step = model.root;
   const root = useDetails(path, step).doc;
-  const usual = useLive(step && `/api/usual?${new URLSearchParams({ workspaceId: workspace, workflow: `${step.module}/${step.name}` })}`, step?.over ? 3_600_000 : 60_000).value;
+  const usual = useLive(
+    step &&
+      `/api/usual?${new URLSearchParams({ workspaceId: workspace, workflow: `${step.module}/${step.name}` })}`,
+    step?.over ? 3_600_000 : 60_000,
+  ).value;
   useEffect(() => {
     heading.value = step ? `${step.name} ${step.state}` : "";
-    return () => { heading.value = ""; };
+    return () => {
+      heading.value = "";
+    };
   }, [step?.name, step?.state]);
   useEffect(() => watchUnseen(`${path}/1`, step), [path, step?.state]);
   useKeys();
   useEffect(() => {
     if (model.complete && !item) select(model.reveal(model.cause?.step ?? step));
   }, [model.complete, step?.over]);
-  if (!step) return html`<div class="page">${problem ? html`<h1>${run}</h1><p class="problem">${problem}</p>` : html`<p class="quiet">Loading…</p>`}</div>`;
+  if (!step) {
+    return html`
+      <div class="page">
+        ${
+          problem
+            ? html`<h1>${run}</h1><p class="problem">${problem}</p>`
+            : html`<p class="quiet">Loading…</p>`
+        }
+      </div>
+    `;
+  }
   const choose = (wanted) => {
     refine({ tab: "", stream: "" });
     setDetailed(true);
@@ -49,21 +71,105 @@ export function Run({ workspace, parts: [run], query }) {
     model.failures = !model.failures;
     changed.value++;
   };
-  const tabs = html`<nav class="tabs" aria-label="Views of the run">${Object.entries(TABS).map(([name, title]) => html`<button key=${name} aria-current=${name === tab ? "page" : null}
-    onClick=${() => refine({ tab: name, stream: "" })}>${title}</button>`)}</nav>`;
+  const tabs = html`
+    <nav class="tabs" aria-label="Views of the run">
+      ${Object.entries(TABS).map(
+        ([name, title]) => html`
+          <button
+            key=${name}
+            aria-current=${name === tab ? "page" : null}
+            onClick=${() => refine({ tab: name, stream: "" })}
+          >
+            ${title}
+          </button>
+        `,
+      )}
+    </nav>
+  `;
   const alone = model.complete && model.steps.size === 1 && tab === ""; // then the output is what people come for
   const plain = alone && !detailed;
-  return html`<div class=${`run ${plain ? "plain" : ""}`}>
-    <${Head} workspace=${workspace} run=${run} model=${model} version=${version} root=${root} failures=${failures} />
-    <div class="answers"><${Answer} workspace=${workspace} run=${run} model=${model} version=${version} root=${root} choose=${choose} /></div>
-    <div class=${`middle ${{ metrics: "one", files: "two", streams: "two" }[tab] ?? ""}`}>${tab === "graph" ? html`<${Graph} model=${model} version=${version} tabs=${tabs} selected=${item} select=${select} />`
-        : tab === "streams" ? html`<${Streams} workspace=${workspace} model=${model} version=${version} tabs=${tabs} chosen=${query.stream} />`
-        : tab === "metrics" ? html`<${Metrics} run=${run} path=${path} model=${model} tabs=${tabs} />`
-        : tab === "files" ? html`<${Files} model=${model} version=${version} tabs=${tabs} />`
-        : html`<${Timeline} model=${model} changed=${changed} tabs=${tabs} selected=${item} select=${alone ? (row) => { select(row); setDetailed(plain); } : select} />`}
-      ${item && !plain && (tab === "" || tab === "graph") && html`<${Inspector} workspace=${workspace} run=${run} path=${path} model=${model} item=${item} version=${version} />`}</div>
-    <${Log} run=${run} model=${model} item=${item} />
-  </div>`;
+  return html`
+    <div class=${`run ${plain ? "plain" : ""}`}>
+      <${Head}
+        workspace=${workspace}
+        run=${run}
+        model=${model}
+        version=${version}
+        root=${root}
+        failures=${failures}
+      />
+      <div class="answers">
+        <${Answer}
+          workspace=${workspace}
+          run=${run}
+          model=${model}
+          version=${version}
+          root=${root}
+          choose=${choose}
+        />
+      </div>
+      <div class=${`middle ${{ metrics: "one", files: "two", streams: "two" }[tab] ?? ""}`}>
+        ${
+          tab === "graph"
+            ? html`
+              <${Graph}
+                model=${model}
+                version=${version}
+                tabs=${tabs}
+                selected=${item}
+                select=${select}
+              />
+            `
+            : tab === "streams"
+              ? html`
+                <${Streams}
+                  workspace=${workspace}
+                  model=${model}
+                  version=${version}
+                  tabs=${tabs}
+                  chosen=${query.stream}
+                />
+              `
+              : tab === "metrics"
+                ? html`<${Metrics} run=${run} path=${path} model=${model} tabs=${tabs} />`
+                : tab === "files"
+                  ? html`<${Files} model=${model} version=${version} tabs=${tabs} />`
+                  : html`
+                    <${Timeline}
+                      model=${model}
+                      changed=${changed}
+                      tabs=${tabs}
+                      selected=${item}
+                      select=${
+                        alone
+                          ? (row) => {
+                              select(row);
+                              setDetailed(plain);
+                            }
+                          : select
+                      }
+                    />
+                  `
+        }
+        ${
+          item &&
+          !plain &&
+          (tab === "" || tab === "graph") &&
+          html`
+            <${Inspector}
+              workspace=${workspace}
+              run=${run}
+              path=${path}
+              model=${model}
+              item=${item}
+              version=${version}
+            />
+          `
+        }
+      </div>
+      <${Log} run=${run} model=${model} item=${item} />
+    </div>
+  `;
 }
 
 /** Has the title of a tab out of sight, which follows no stream, say when the run is over. */
@@ -73,7 +179,9 @@ function watchUnseen(path, step) {
     if (!document.hidden) return;
     const doc = await get(path).catch(() => null);
     const last = doc && Object.entries(doc.executions).sort(([a], [b]) => b - a)[0][1];
-    if (last?.completedAt) heading.value = `${step.name} ${{ value: "completed", cancelled: "cancelled" }[outcome(last.result).type] ?? "failed"}`;
+    if (last?.completedAt) {
+      heading.value = `${step.name} ${{ value: "completed", cancelled: "cancelled" }[outcome(last.result).type] ?? "failed"}`;
+    }
   }, 15_000);
   return () => clearInterval(timer);
 }
@@ -82,8 +190,17 @@ function watchUnseen(path, step) {
 function useKeys() {
   useEffect(() => {
     const press = (event) => {
-      if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select")) return;
-      const target = document.querySelector({ s: "[role=tree]", r: ".actions a" }[event.key] ?? ":not(*)");
+      if (
+        event.ctrlKey ||
+        event.metaKey ||
+        event.altKey ||
+        event.target.closest("input, textarea, select")
+      ) {
+        return;
+      }
+      const target = document.querySelector(
+        { s: "[role=tree]", r: ".actions a" }[event.key] ?? ":not(*)",
+      );
       if (!target) return;
       event.preventDefault();
       if (event.key === "r") target.click();

@@ -18,11 +18,17 @@ export async function each(runs, change) {
   const errors = [];
   const work = async () => {
     for (let run = left.shift(); run; run = left.shift()) {
-      try { await change(run); } catch (error) { errors.push(`${run.runId}: ${error.message}`); }
+      try {
+        await change(run);
+      } catch (error) {
+        errors.push(`${run.runId}: ${error.message}`);
+      }
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, work));
-  if (errors.length > 0) throw new Error(`${count(errors.length, "run")} could not be changed. ${errors[0]}`);
+  if (errors.length > 0) {
+    throw new Error(`${count(errors.length, "run")} could not be changed. ${errors[0]}`);
+  }
   return true;
 }
 
@@ -43,7 +49,11 @@ export function Selected({ workspace, runs, all, choose, done }) {
   const act = async (ask) => {
     setBusy(true);
     setProblem("");
-    try { if (await ask()) done(); } catch (error) { setProblem(sentence(error)); }
+    try {
+      if (await ask()) done();
+    } catch (error) {
+      setProblem(sentence(error));
+    }
     setBusy(false);
   };
   const cancelAll = () => {
@@ -51,13 +61,42 @@ export function Selected({ workspace, runs, all, choose, done }) {
     if (open.length < MANY) act(() => later(`Cancels ${count(open.length, "run")}`, them));
     else if (confirm(`Cancel ${open.length} runs? What they have done so far is lost.`)) act(them);
   };
-  const cancel = (run) => post("/api/cancel_execution", { workspaceId: workspace, executionId: run.executionId });
-  const again = async (run) => await mayForget(workspace, run.runId, 1) && insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
-  return html`<div class="selected" role="toolbar" aria-label="Selected runs">
-    <label><input type="checkbox" checked=${all} onChange=${choose} /> ${count(runs.length, "run")} selected</label>
-    <button disabled=${busy || lack !== "" || open.length === 0} title=${lack} onClick=${cancelAll}>Cancel ${open.length || ""}</button>
-    <button disabled=${busy || lack !== "" || ended.length === 0} title=${lack} onClick=${() => (ended.length < MANY || confirm(`Run ${ended.length} runs again?`)) && act(() => each(ended, again))}>Run ${ended.length || ""} again</button>
-    ${runs.length === 2 && html`<a class="button" href=${href("compare", [newer.runId], { with: older.runId })}>Compare</a>`}
-    ${problem && html`<span class="problem" role="alert">${problem}</span>`}
-  </div>`;
+  const cancel = (run) =>
+    post("/api/cancel_execution", { workspaceId: workspace, executionId: run.executionId });
+  const again = async (run) =>
+    (await mayForget(workspace, run.runId, 1)) &&
+    insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
+  return html`
+    <div class="selected" role="toolbar" aria-label="Selected runs">
+      <label>
+        <input type="checkbox" checked=${all} onChange=${choose} /> ${count(runs.length, "run")}${" "}
+        selected
+      </label>
+      <button
+        disabled=${busy || lack !== "" || open.length === 0}
+        title=${lack}
+        onClick=${cancelAll}
+      >
+        Cancel ${open.length || ""}
+      </button>
+      <button
+        disabled=${busy || lack !== "" || ended.length === 0}
+        title=${lack}
+        onClick=${() =>
+          (ended.length < MANY || confirm(`Run ${ended.length} runs again?`)) &&
+          act(() => each(ended, again))}
+      >
+        Run ${ended.length || ""} again
+      </button>
+      ${
+        runs.length === 2 &&
+        html`
+          <a class="button" href=${href("compare", [newer.runId], { with: older.runId })}>
+            Compare
+          </a>
+        `
+      }
+      ${problem && html`<span class="problem" role="alert">${problem}</span>`}
+    </div>
+  `;
 }

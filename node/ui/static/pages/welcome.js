@@ -30,24 +30,63 @@ export function Welcome({ workspace, runs }) {
   const run = async () => {
     setProblem("");
     try {
-      await insist("/api/submit_workflow", { workspaceId: workspace, module: MODULE, target: "numbers", arguments: [], namedArguments: {} });
-    } catch (error) { setProblem(sentence(error)); }
+      await insist("/api/submit_workflow", {
+        workspaceId: workspace,
+        module: MODULE,
+        target: "numbers",
+        arguments: [],
+        namedArguments: {},
+      });
+    } catch (error) {
+      setProblem(sentence(error));
+    }
   };
-  return html`<section class="welcome">
-    <h2>Your first run, in three steps</h2>
-    <ol>
-      <${Step} done=${copied || served}>Save this file as <code>${MODULE}.py</code>.
-        ${!served && html`<div onClick=${(e) => e.target.closest("button") && setCopied(true)}><${Copyable} text=${FILE} /></div>`}<//>
-      <${Step} done=${served}>In the same directory, let a worker run it. It uses changes as soon as you save them.
-        ${!served && html`<${Copyable} text=${`coflux ${host}worker --watch ${MODULE}`} />`}<//>
-      <${Step} done=${done}>Run it. ${ours && !runs.length && html`<button class="primary" onClick=${run}>Run numbers</button>`}
-        ${served && !ours && !runs.length && html`<a href=${href("workflows")}>Choose a workflow</a>`}
-        ${runs.length > 0 && html`<a href=${href("run", [runs[0].runId])}>Look at the run</a>`} <span class="problem" role="alert">${problem}</span><//>
-    </ol>
-    <p class="quiet">The <a href="docs/tutorial">tutorial</a> goes on from here.</p>
-  </section>`;
+  return html`
+    <section class="welcome">
+      <h2>Your first run, in three steps</h2>
+      <ol>
+        <${Step} done=${copied || served}>
+          Save this file as <code>${MODULE}.py</code>.
+          ${
+            !served &&
+            html`
+              <div onClick=${(e) => e.target.closest("button") && setCopied(true)}>
+                <${Copyable} text=${FILE} />
+              </div>
+            `
+          }
+        <//>
+        <${Step} done=${served}>
+          In the same directory, let a worker run it. It uses changes as soon as you save them.
+          ${!served && html`<${Copyable} text=${`coflux ${host}worker --watch ${MODULE}`} />`}
+        <//>
+        <${Step} done=${done}>
+          Run it.${" "}
+          ${
+            ours &&
+            !runs.length &&
+            html`<button class="primary" onClick=${run}>Run numbers</button>`
+          }
+          ${
+            served &&
+            !ours &&
+            !runs.length &&
+            html`<a href=${href("workflows")}>Choose a workflow</a>`
+          }
+          ${runs.length > 0 && html`<a href=${href("run", [runs[0].runId])}>Look at the run</a>`}${" "}
+          <span class="problem" role="alert">${problem}</span>
+        <//>
+      </ol>
+      <p class="quiet">The <a href="docs/tutorial">tutorial</a> goes on from here.</p>
+    </section>
+  `;
 }
 
 function Step({ done, children }) {
-  return html`<li class=${done ? "done" : ""}><i aria-label=${done ? "done" : "to do"} role="img">${done ? "✓" : ""}</i><div>${children}</div></li>`;
+  return html`
+    <li class=${done ? "done" : ""}>
+      <i aria-label=${done ? "done" : "to do"} role="img">${done ? "✓" : ""}</i>
+      <div>${children}</div>
+    </li>
+  `;
 }

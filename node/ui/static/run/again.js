@@ -15,10 +15,25 @@ export function Again({ workspace, run, steps }) {
   const act = async () => {
     if (steps.length >= MANY && !confirm(`Run ${count(steps.length, "step")} again?`)) return;
     setBusy(true);
-    const errors = await each(steps.map((step) => ({ runId: `${run}:${step.number}` })), ({ runId }) => insist("/api/rerun_step", { workspaceId: workspace, stepId: runId }));
+    const errors = await each(
+      steps.map((step) => ({ runId: `${run}:${step.number}` })),
+      ({ runId }) => insist("/api/rerun_step", { workspaceId: workspace, stepId: runId }),
+    );
     setBusy(false);
-    say(errors.length > 0 ? `${count(errors.length, "step")} could not be run again. ${errors[0]}` : "");
+    say(
+      errors.length > 0
+        ? `${count(errors.length, "step")} could not be run again. ${errors[0]}`
+        : "",
+    );
   };
-  return html`<button disabled=${busy || lack !== ""} title=${lack || "What the workflow itself made of them stays as it is"} onClick=${act}>Run these ${steps.length.toLocaleString("en")} again</button>
-    ${said && html`<span class="problem" role="alert">${said}</span>`}`;
+  return html`
+    <button
+      disabled=${busy || lack !== ""}
+      title=${lack || "What the workflow itself made of them stays as it is"}
+      onClick=${act}
+    >
+      Run these ${steps.length.toLocaleString("en")} again
+    </button>
+    ${said && html`<span class="problem" role="alert">${said}</span>`}
+  `;
 }

@@ -11,7 +11,9 @@ function tasks(model) {
     const task = found.get(key);
     task.steps++;
     if (step.state === "failed" || step.state === "abandoned") task.failed++;
-    if (step.last.assignedAt && step.last.completedAt) task.times.push(step.last.completedAt - step.last.assignedAt);
+    if (step.last.assignedAt && step.last.completedAt) {
+      task.times.push(step.last.completedAt - step.last.assignedAt);
+    }
   }
   return found;
 }
@@ -23,9 +25,22 @@ const NOTICEABLE = 1000; // ms
 export function compared(a, b) {
   const [one, other] = [tasks(a), tasks(b)];
   return [...new Set([...one.keys(), ...other.keys()])].map((key) => {
-    const sides = [one.get(key), other.get(key)].map((task) => task && { ...task, median: task.times.length > 0 ? median(task.times) : null, total: task.times.reduce((sum, ms) => sum + ms, 0) });
+    const sides = [one.get(key), other.get(key)].map(
+      (task) =>
+        task && {
+          ...task,
+          median: task.times.length > 0 ? median(task.times) : null,
+          total: task.times.reduce((sum, ms) => sum + ms, 0),
+        },
+    );
     const [before, after] = sides.map((side) => side?.median);
-    const factor = before && after && Math.abs(after - before) > NOTICEABLE && (after / before > SLOWER || before / after > SLOWER) ? after / before : null;
+    const factor =
+      before &&
+      after &&
+      Math.abs(after - before) > NOTICEABLE &&
+      (after / before > SLOWER || before / after > SLOWER)
+        ? after / before
+        : null;
     return { key, name: key.split("/").pop(), sides, factor };
   });
 }

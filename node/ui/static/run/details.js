@@ -18,18 +18,30 @@ function read(path, version) {
 }
 
 /** The result of an execution, or of the one that it has the outcome of; null while there is none. */
-export function outcome(result) { return result?.execution ? outcome(result.result) : result; }
+export function outcome(result) {
+  return result?.execution ? outcome(result.result) : result;
+}
 
 /** The document of a step of the model, read again when the step changes: { doc, problem }. steps is the path of all steps. */
 export function useDetails(steps, step) {
   const [found, setFound] = useState({});
   const path = step && `${steps}/${step.number}`;
-  const version = step && `${step.attempts.length} ${step.state} ${Object.values(step.streams).join(" ")}`;
+  const version =
+    step && `${step.attempts.length} ${step.state} ${Object.values(step.streams).join(" ")}`;
   useEffect(() => {
     if (!path) return undefined;
     let ended = false;
-    read(path, version).then((doc) => { if (!ended) setFound({ path, doc }); }, (error) => { if (!ended) setFound({ path, problem: sentence(error) }); });
-    return () => { ended = true; };
+    read(path, version).then(
+      (doc) => {
+        if (!ended) setFound({ path, doc });
+      },
+      (error) => {
+        if (!ended) setFound({ path, problem: sentence(error) });
+      },
+    );
+    return () => {
+      ended = true;
+    };
   }, [path, version]);
   return found.path === path ? found : {};
 }

@@ -29,11 +29,18 @@ export class Fold {
     this.counts = counts;
     this.retried = retried;
     this.failedItems = this.steps.reduce((n, s) => n + s.failedItems, 0);
-    this.state = ["waiting", "failed", "abandoned", "running", "queued", "cancelled"].find((state) => counts[state]) ?? "completed";
+    this.state =
+      ["waiting", "failed", "abandoned", "running", "queued", "cancelled"].find(
+        (state) => counts[state],
+      ) ?? "completed";
     this.from = Math.min(...this.steps.filter((s) => s.from).map((s) => s.from));
     if (!Number.isFinite(this.from)) this.from = 0;
-    this.to = this.steps.some((s) => !s.to) ? 0 : this.steps.reduce((to, s) => Math.max(to, s.to), 0);
-    const attempts = this.steps.flatMap((s) => s.attempts.filter((a) => a.assignedAt)).sort((a, b) => a.assignedAt - b.assignedAt);
+    this.to = this.steps.some((s) => !s.to)
+      ? 0
+      : this.steps.reduce((to, s) => Math.max(to, s.to), 0);
+    const attempts = this.steps
+      .flatMap((s) => s.attempts.filter((a) => a.assignedAt))
+      .sort((a, b) => a.assignedAt - b.assignedAt);
     const ends = [];
     this.bars = attempts.map((a) => {
       let lane = ends.findIndex((end) => end <= a.assignedAt);

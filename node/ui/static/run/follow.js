@@ -23,7 +23,10 @@ export function useRun(workspace, run, once = false) {
         setProblem("");
         if (once && model.complete && !model.summary.open) stop();
       },
-      refused: () => get(`${path}/1`).catch((error) => { if (error.status === 404) setProblem(`${error.message}.`); }),
+      refused: () =>
+        get(`${path}/1`).catch((error) => {
+          if (error.status === 404) setProblem(`${error.message}.`);
+        }),
     });
     return stop;
   }, [path]);

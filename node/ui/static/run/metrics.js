@@ -17,9 +17,13 @@ export class Points {
   definitions = new Map(); // by target and key; null until it is read
 
   /** define(step, attempt, key) reads how a metric is drawn, name(step) gives the name of a step's target. */
-  constructor(define, name) { Object.assign(this, { define, name }); }
+  constructor(define, name) {
+    Object.assign(this, { define, name });
+  }
 
-  clear() { this.lines.clear(); }
+  clear() {
+    this.lines.clear();
+  }
 
   /** Takes points, and gives promises for the definitions that are read because of them. */
   add(points) {
@@ -29,11 +33,15 @@ export class Points {
       let line = this.lines.get(id);
       if (!line) {
         const [step, attempt] = executionId.split(":").slice(1).map(Number);
-        this.lines.set(id, line = { id, step, attempt, key, x: [], y: [] });
+        this.lines.set(id, (line = { id, step, attempt, key, x: [], y: [] }));
         const kind = `${this.name(step)} ${key}`;
         if (!this.definitions.has(kind)) {
           this.definitions.set(kind, null);
-          reading.push(this.define(step, attempt, key).catch(() => null).then((found) => this.definitions.set(kind, found ?? {})));
+          reading.push(
+            this.define(step, attempt, key)
+              .catch(() => null)
+              .then((found) => this.definitions.set(kind, found ?? {})),
+          );
         }
       }
       let i = line.x.length; // nearly always in order, but copies of other nodes may arrive late
@@ -86,29 +94,55 @@ async function recorded(run) {
 export function usePoints(run, path, model) {
   const [, redraw] = useState(0);
   const over = ended(model);
-  const points = useMemo(() => new Points((step, attempt, key) => get(`${path}/${step}`).then((doc) => doc.executions[attempt]?.metrics[key]),
-    (step) => model.steps.get(step)?.name ?? `step ${step}`), [model, path]);
+  const points = useMemo(
+    () =>
+      new Points(
+        (step, attempt, key) =>
+          get(`${path}/${step}`).then((doc) => doc.executions[attempt]?.metrics[key]),
+        (step) => model.steps.get(step)?.name ?? `step ${step}`,
+      ),
+    [model, path],
+  );
   useEffect(() => {
     let timer = 0;
-    const soon = () => { timer ||= setTimeout(() => { timer = 0; redraw((n) => n + 1); }, 250); };
-    const take = (some) => { points.add(some).forEach((reading) => reading.then(soon)); soon(); };
+    const soon = () => {
+      timer ||= setTimeout(() => {
+        timer = 0;
+        redraw((n) => n + 1);
+      }, 250);
+    };
+    const take = (some) => {
+      points.add(some).forEach((reading) => reading.then(soon));
+      soon();
+    };
     let left = false;
     const once = () => {
       timer = 0;
-      recorded(run).then((all) => {
-        if (left) return;
-        points.clear();
-        points.whole = true;
-        take(all);
-      }, () => { if (!left) timer = setTimeout(once, AGAIN); });
+      recorded(run).then(
+        (all) => {
+          if (left) return;
+          points.clear();
+          points.whole = true;
+          take(all);
+        },
+        () => {
+          if (!left) timer = setTimeout(once, AGAIN);
+        },
+      );
     };
     if (over) once();
-    const stop = over ? () => {} : follow(`/metrics?run=${encodeURIComponent(run)}`, {
-      read: JSON.parse,
-      opened: () => points.clear(), // a new connection begins with everything again
-      event: take,
-    });
-    return () => { left = true; stop(); clearTimeout(timer); };
+    const stop = over
+      ? () => {}
+      : follow(`/metrics?run=${encodeURIComponent(run)}`, {
+          read: JSON.parse,
+          opened: () => points.clear(), // a new connection begins with everything again
+          event: take,
+        });
+    return () => {
+      left = true;
+      stop();
+      clearTimeout(timer);
+    };
   }, [run, points, over]);
   return points;
 }
@@ -116,16 +150,53 @@ export function usePoints(run, path, model) {
 export function Metrics({ run, path, model, tabs }) {
   const points = usePoints(run, path, model);
   const { charts, bars } = points.charts();
-  const going = bars.filter(({ line }) => !model.steps.get(line.step)?.over).sort((a, b) => a.line.step - b.line.step);
-  return html`<div class="timeline">
-    <div class="strip">${tabs}</div>
-    <div class="metrics">
-      ${charts.length + going.length === 0 && html`<p class="quiet">${(points.lines.size > 0 && bars.length < points.lines.size) || (ended(model) && !points.whole) ? "Loading…" : "Nothing is recorded."} Steps record numbers with <code>Metric(NAME).record(NUMBER)</code>.</p>`}
-      ${going.length > 0 && html`<section class="going">${going.slice(0, LISTED).map(({ line, name, done, all }) => html`<p key=${line.id}><span>${name} <span class="quiet">step ${line.step}</span></span>
-        <progress max=${all} value=${done} aria-label=${name}></progress><span class="quiet">${done.toLocaleString("en")} of ${all.toLocaleString("en")}</span></p>`)}
-        ${going.length > LISTED && html`<p class="quiet">and ${count(going.length - LISTED, "step")} more</p>`}</section>`}
-      <${Charts} charts=${charts} />
-    </div></div>`;
+  const going = bars
+    .filter(({ line }) => !model.steps.get(line.step)?.over)
+    .sort((a, b) => a.line.step - b.line.step);
+  return html`
+    <div class="timeline">
+      <div class="strip">${tabs}</div>
+      <div class="metrics">
+        ${
+          charts.length + going.length === 0 &&
+          html`
+            <p class="quiet">
+              ${
+                (points.lines.size > 0 && bars.length < points.lines.size) ||
+                (ended(model) && !points.whole)
+                  ? "Loading…"
+                  : "Nothing is recorded."
+              }${" "}
+              Steps record numbers with <code>Metric(NAME).record(NUMBER)</code>.
+            </p>
+          `
+        }
+        ${
+          going.length > 0 &&
+          html`
+            <section class="going">
+              ${going.slice(0, LISTED).map(
+                ({ line, name, done, all }) => html`
+                  <p key=${line.id}>
+                    <span>${name} <span class="quiet">step ${line.step}</span></span>
+                    <progress max=${all} value=${done} aria-label=${name}></progress>
+                    <span class="quiet">
+                      ${done.toLocaleString("en")} of ${all.toLocaleString("en")}
+                    </span>
+                  </p>
+                `,
+              )}
+              ${
+                going.length > LISTED &&
+                html`<p class="quiet">and ${count(going.length - LISTED, "step")} more</p>`
+              }
+            </section>
+          `
+        }
+        <${Charts} charts=${charts} />
+      </div>
+    </div>
+  `;
 }
 
 export function Charts({ charts }) {
@@ -141,21 +212,61 @@ function options(lines, width) {
   const keys = [...new Set(lines.map((line) => line.key))];
   const of = (scale) => lines.find((line) => (line.definition.scale ?? "y") === scale).definition;
   const { groupLower, groupUpper, groupUnits } = lines[0].definition;
-  const axis = { stroke: colour("--quiet"), grid: { stroke: colour("--line"), width: 1 }, ticks: { show: false }, font: "11px system-ui" };
+  const axis = {
+    stroke: colour("--quiet"),
+    grid: { stroke: colour("--line"), width: 1 },
+    ticks: { show: false },
+    font: "11px system-ui",
+  };
   const range = (lower, upper) => (_, from, to) => {
     const [low, high] = [lower ?? Math.min(from, upper ?? from), Math.max(upper ?? to, to)];
-    return low < high ? [low, high + (upper === undefined || upper === null ? (high - low) * 0.05 : 0)] : [low - 1, low + 1];
+    return low < high
+      ? [low, high + (upper === undefined || upper === null ? (high - low) * 0.05 : 0)]
+      : [low - 1, low + 1];
   };
   return {
-    width, height: 190, legend: { show: false }, focus: { alpha: 0.25 }, cursor: { drag: { x: false, y: false }, focus: { prox: 30 } }, // the line under the mouse stands out
-    scales: { x: { time: false, range: (_, from, to) => { const [a, b] = [groupLower ?? from, groupUpper ?? to]; return a < b ? [a, b] : [a - 1, a + 1]; } },
-      ...Object.fromEntries(scales.map((scale) => [scale, { range: range(of(scale).lower, of(scale).upper) }])) },
-    axes: [{ ...axis, label: groupUnits ?? undefined, labelSize: 16, size: 26 }, ...scales.slice(0, 2).map((scale, i) => ({ ...axis, scale, side: i ? 1 : 3, size: 62, grid: { ...axis.grid, show: i === 0 },
-      values: (_, marks) => marks.map((n) => `${n.toLocaleString("en")}${of(scale).units ? ` ${of(scale).units}` : ""}`) }))],
-    series: [{ label: groupUnits ?? "at" }, ...lines.map((line) => ({
-      label: `${keys.length > 1 ? `${line.key}, ` : ""}step ${line.step}${line.attempt > 1 ? ` #${line.attempt}` : ""}`, scale: line.definition.scale ?? "y", width: 1.5,
-      stroke: colour(STROKES[keys.indexOf(line.key) % STROKES.length]), points: { show: line.x.length === 1 }, spanGaps: true,
-    }))],
+    width,
+    height: 190,
+    legend: { show: false },
+    focus: { alpha: 0.25 },
+    cursor: { drag: { x: false, y: false }, focus: { prox: 30 } }, // the line under the mouse stands out
+    scales: {
+      x: {
+        time: false,
+        range: (_, from, to) => {
+          const [a, b] = [groupLower ?? from, groupUpper ?? to];
+          return a < b ? [a, b] : [a - 1, a + 1];
+        },
+      },
+      ...Object.fromEntries(
+        scales.map((scale) => [scale, { range: range(of(scale).lower, of(scale).upper) }]),
+      ),
+    },
+    axes: [
+      { ...axis, label: groupUnits ?? undefined, labelSize: 16, size: 26 },
+      ...scales.slice(0, 2).map((scale, i) => ({
+        ...axis,
+        scale,
+        side: i ? 1 : 3,
+        size: 62,
+        grid: { ...axis.grid, show: i === 0 },
+        values: (_, marks) =>
+          marks.map(
+            (n) => `${n.toLocaleString("en")}${of(scale).units ? ` ${of(scale).units}` : ""}`,
+          ),
+      })),
+    ],
+    series: [
+      { label: groupUnits ?? "at" },
+      ...lines.map((line) => ({
+        label: `${keys.length > 1 ? `${line.key}, ` : ""}step ${line.step}${line.attempt > 1 ? ` #${line.attempt}` : ""}`,
+        scale: line.definition.scale ?? "y",
+        width: 1.5,
+        stroke: colour(STROKES[keys.indexOf(line.key) % STROKES.length]),
+        points: { show: line.x.length === 1 },
+        spanGaps: true,
+      })),
+    ],
   };
 }
 
@@ -165,9 +276,21 @@ function pointing(tell) {
   const say = (plot) => {
     const { idx } = plot.cursor;
     const value = at && plot.data[at][idx];
-    tell(typeof value === "number" ? `${plot.series[at].label}: ${value.toLocaleString("en", { maximumSignificantDigits: 5 })} at ${plot.data[0][idx].toLocaleString("en")}` : "");
+    tell(
+      typeof value === "number"
+        ? `${plot.series[at].label}: ${value.toLocaleString("en", { maximumSignificantDigits: 5 })} at ${plot.data[0][idx].toLocaleString("en")}`
+        : "",
+    );
   };
-  return { setCursor: [say], setSeries: [(plot, line) => { at = line; say(plot); }] };
+  return {
+    setCursor: [say],
+    setSeries: [
+      (plot, line) => {
+        at = line;
+        say(plot);
+      },
+    ],
+  };
 }
 
 function Chart({ title, lines: all }) {
@@ -178,21 +301,58 @@ function Chart({ title, lines: all }) {
   const keys = [...new Set(lines.map((line) => line.key))];
   const [pointed, point] = useState("");
   const shape = lines.map((line) => line.id).join();
-  useEffect(() => { import("../vendor/uplot.js").then(setLibrary, () => {}); }, []);
+  useEffect(() => {
+    import("../vendor/uplot.js").then(setLibrary, () => {});
+  }, []);
   const data = () => library.default.join(lines.map((line) => [line.x, line.y]));
   useEffect(() => {
     if (!library) return undefined;
-    plot.current = new library.default({ ...options(lines, box.current.clientWidth), hooks: pointing(point) }, data(), box.current);
-    const sizes = new ResizeObserver(() => plot.current.setSize({ width: box.current.clientWidth, height: 190 }));
+    plot.current = new library.default(
+      { ...options(lines, box.current.clientWidth), hooks: pointing(point) },
+      data(),
+      box.current,
+    );
+    const sizes = new ResizeObserver(() =>
+      plot.current.setSize({ width: box.current.clientWidth, height: 190 }),
+    );
     sizes.observe(box.current);
     const scheme = matchMedia("(prefers-color-scheme: dark)");
     const redraw = () => plot.current.redraw();
     scheme.addEventListener("change", redraw);
-    return () => { scheme.removeEventListener("change", redraw); sizes.disconnect(); plot.current.destroy(); plot.current = null; };
+    return () => {
+      scheme.removeEventListener("change", redraw);
+      sizes.disconnect();
+      plot.current.destroy();
+      plot.current = null;
+    };
   }, [library, shape]);
   const size = lines.reduce((sum, line) => sum + line.x.length, 0);
-  useEffect(() => { plot.current?.setData(data()); }, [size]);
-  const about = all.length > DRAWN ? `the first ${DRAWN} of ${count(all.length, "line")}` : all.length > keys.length ? count(all.length, "line") : "";
-  return html`<section><h3>${title}${(keys.length > 1 || !title.endsWith(keys[0])) && keys.map((key, i) => html`<span key=${key} class="key"><i style=${{ background: `var(${STROKES[i % STROKES.length]})` }}></i>${key}</span>`)}
-    <span class="quiet">${pointed || about}</span></h3><div ref=${box}></div></section>`;
+  useEffect(() => {
+    plot.current?.setData(data());
+  }, [size]);
+  const about =
+    all.length > DRAWN
+      ? `the first ${DRAWN} of ${count(all.length, "line")}`
+      : all.length > keys.length
+        ? count(all.length, "line")
+        : "";
+  return html`
+    <section>
+      <h3>
+        ${title}
+        ${
+          (keys.length > 1 || !title.endsWith(keys[0])) &&
+          keys.map(
+            (key, i) => html`
+              <span key=${key} class="key">
+                <i style=${{ background: `var(${STROKES[i % STROKES.length]})` }}></i>${key}
+              </span>
+            `,
+          )
+        }
+        <span class="quiet">${pointed || about}</span>
+      </h3>
+      <div ref=${box}></div>
+    </section>
+  `;
 }

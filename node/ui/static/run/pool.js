@@ -5,12 +5,17 @@ export class Pool {
   #free = [];
 
   /** make gives a new element, which is put into box; fill writes a row into one. All rows are height pixels high. */
-  constructor(box, height, make, fill) { Object.assign(this, { box, height, make, fill }); }
+  constructor(box, height, make, fill) {
+    Object.assign(this, { box, height, make, fill });
+  }
 
   /** Shows the rows that a scroller shows of a list. key names a row. */
   show(scroller, list, key) {
     const first = Math.max(0, Math.floor(scroller.scrollTop / this.height) - 2);
-    const last = Math.min(list.length, Math.ceil((scroller.scrollTop + scroller.clientHeight) / this.height) + 2);
+    const last = Math.min(
+      list.length,
+      Math.ceil((scroller.scrollTop + scroller.clientHeight) / this.height) + 2,
+    );
     const height = `${list.length * this.height}px`;
     if (this.box.style.height !== height) this.box.style.height = height;
     const before = this.#used;

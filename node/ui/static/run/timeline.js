@@ -18,13 +18,32 @@ export function Timeline({ model, changed, tabs, selected, select }) {
     view.current = new View(model, scroller.current);
     return () => view.current.end();
   }, [model]);
-  useLayoutEffect(() => { Object.assign(view.current, { selected, select }).soon(); }, [selected, select]);
+  useLayoutEffect(() => {
+    Object.assign(view.current, { selected, select }).soon();
+  }, [selected, select]);
   useEffect(() => changed.subscribe(() => view.current.soon()), [changed]);
-  useEffect(() => now.subscribe(() => { if (!model.root?.over) view.current.soon(); }), [model]);
-  return html`<div class="timeline">
-    <div class="strip">${tabs}<span class="rows-count quiet"></span><div class="axis" aria-hidden="true"></div></div>
-    <div class="stage"><div class="scroller" ref=${scroller} role="tree" aria-label="Steps" tabindex="0"><div class="rows"></div></div><canvas></canvas></div>
-  </div>`;
+  useEffect(
+    () =>
+      now.subscribe(() => {
+        if (!model.root?.over) view.current.soon();
+      }),
+    [model],
+  );
+  return html`
+    <div class="timeline">
+      <div class="strip">
+        ${tabs}
+        <span class="rows-count quiet"></span>
+        <div class="axis" aria-hidden="true"></div>
+      </div>
+      <div class="stage">
+        <div class="scroller" ref=${scroller} role="tree" aria-label="Steps" tabindex="0">
+          <div class="rows"></div>
+        </div>
+        <canvas></canvas>
+      </div>
+    </div>
+  `;
 }
 
 class View {
@@ -34,9 +53,22 @@ class View {
   constructor(model, scroller) {
     Object.assign(this, { model, scroller, selected: null, select: () => {} });
     const part = (name) => scroller.closest(".timeline").querySelector(name);
-    Object.assign(this, { canvas: part("canvas"), axis: part(".axis"), count: part(".rows-count") });
-    this.pool = new Pool(scroller.querySelector(".rows"), HEIGHT, () => this.#make(), (element, row) => this.#fill(element, row));
-    const on = (target, name, handler) => target.addEventListener(name, handler, { signal: this.#ends.signal, passive: name === "scroll" });
+    Object.assign(this, {
+      canvas: part("canvas"),
+      axis: part(".axis"),
+      count: part(".rows-count"),
+    });
+    this.pool = new Pool(
+      scroller.querySelector(".rows"),
+      HEIGHT,
+      () => this.#make(),
+      (element, row) => this.#fill(element, row),
+    );
+    const on = (target, name, handler) =>
+      target.addEventListener(name, handler, {
+        signal: this.#ends.signal,
+        passive: name === "scroll",
+      });
     on(scroller, "scroll", () => this.soon());
     on(scroller, "keydown", (event) => this.#press(event));
     on(matchMedia("(prefers-color-scheme: dark)"), "change", () => this.soon());
@@ -66,22 +98,30 @@ class View {
     const area = span(this.scroller);
     chart(this.canvas, area, time, rows, first, last, this.scroller.scrollTop);
     ticks(this.axis, area, time);
-    put(this.count, "textContent", rows.length === 1 ? "1 row" : `${rows.length.toLocaleString("en")} rows`);
+    put(
+      this.count,
+      "textContent",
+      rows.length === 1 ? "1 row" : `${rows.length.toLocaleString("en")} rows`,
+    );
   }
 
   #make() {
     const element = document.createElement("div");
     element.className = "step";
     element.role = "treeitem";
-    element.append(...["twist", "state", "name", "note", "took"].map((name) => {
-      const part = document.createElement(name === "state" ? "i" : "span");
-      part.className = name;
-      return part;
-    }));
+    element.append(
+      ...["twist", "state", "name", "note", "took"].map((name) => {
+        const part = document.createElement(name === "state" ? "i" : "span");
+        part.className = name;
+        return part;
+      }),
+    );
     element.addEventListener("click", (event) => {
       if (getSelection().toString() && !event.target.matches(".twist")) return; // a text is being selected
       const { row } = element;
-      if (event.target.matches(".twist") || row.item === this.selected || row.item.steps) this.#fold(row, !row.open);
+      if (event.target.matches(".twist") || row.item === this.selected || row.item.steps) {
+        this.#fold(row, !row.open);
+      }
       this.choose(row.item);
     });
     return element;
@@ -101,7 +141,11 @@ class View {
     put(state, "title", item.state);
     put(name, "textContent", visible(item.name));
     put(note, "textContent", remark(item));
-    put(note, "className", `note ${item.counts?.failed || item.counts?.abandoned || item.failedItems ? "bad" : ""}`);
+    put(
+      note,
+      "className",
+      `note ${item.counts?.failed || item.counts?.abandoned || item.failedItems ? "bad" : ""}`,
+    );
     const ms = this.model.took(item, now.peek());
     const slow = this.model.slowness(item, ms);
     put(took, "textContent", item.from ? duration(ms) : "");
@@ -120,8 +164,11 @@ class View {
     this.scroller.setAttribute("aria-activedescendant", `step-${item.key}`);
     const top = this.model.rows().findIndex((row) => row.item === item) * HEIGHT;
     const { scrollTop, clientHeight } = this.scroller;
-    if (top < scrollTop) this.scroller.scrollTop = top;
-    else if (top + HEIGHT > scrollTop + clientHeight) this.scroller.scrollTop = top + HEIGHT - clientHeight;
+    if (top < scrollTop) {
+      this.scroller.scrollTop = top;
+    } else if (top + HEIGHT > scrollTop + clientHeight) {
+      this.scroller.scrollTop = top + HEIGHT - clientHeight;
+    }
     this.soon();
   }
 
@@ -130,13 +177,29 @@ class View {
     const rows = this.model.rows();
     const at = rows.findIndex(({ item }) => item === this.selected);
     const row = rows[at] ?? rows[0];
-    const to = { ArrowDown: at + 1, j: at + 1, ArrowUp: at - 1, k: at - 1, Home: 0, End: rows.length - 1, PageDown: at + 15, PageUp: at - 15 }[event.key];
-    if (to !== undefined) this.choose(rows[Math.min(rows.length - 1, Math.max(0, to))].item);
-    else if (event.key === "ArrowRight" && row.open === false) this.#fold(row, true);
-    else if (event.key === "ArrowLeft" && row.open) this.#fold(row, false);
-    else if (event.key === "ArrowLeft") this.choose((rows.slice(0, at).findLast((above) => above.depth < row.depth) ?? row).item);
-    else if (event.key === "Enter" || event.key === " ") this.#fold(row, !row.open);
-    else return;
+    const to = {
+      ArrowDown: at + 1,
+      j: at + 1,
+      ArrowUp: at - 1,
+      k: at - 1,
+      Home: 0,
+      End: rows.length - 1,
+      PageDown: at + 15,
+      PageUp: at - 15,
+    }[event.key];
+    if (to !== undefined) {
+      this.choose(rows[Math.min(rows.length - 1, Math.max(0, to))].item);
+    } else if (event.key === "ArrowRight" && row.open === false) {
+      this.#fold(row, true);
+    } else if (event.key === "ArrowLeft" && row.open) {
+      this.#fold(row, false);
+    } else if (event.key === "ArrowLeft") {
+      this.choose((rows.slice(0, at).findLast((above) => above.depth < row.depth) ?? row).item);
+    } else if (event.key === "Enter" || event.key === " ") {
+      this.#fold(row, !row.open);
+    } else {
+      return;
+    }
     event.preventDefault();
   }
 }
@@ -145,11 +208,24 @@ class View {
 function remark(item) {
   const inBatches = item.failedItems > 0 && `${count(item.failedItems, "item")} failed`;
   if (!item.steps) {
-    if (item.last.silentSince) return `out of contact since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
+    if (item.last.silentSince) {
+      return `out of contact since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
+    }
     if (item.state === "queued" && item.last.reason) return item.last.reason;
-    return [item.given && visible(item.differs ?? item.given), item.items && times([item]), inBatches, (item.retried || item.last.by) && `attempt ${item.attempts.length}`].filter(Boolean).join(" · ");
+    return [
+      item.given && visible(item.differs ?? item.given),
+      item.items && times([item]),
+      inBatches,
+      (item.retried || item.last.by) && `attempt ${item.attempts.length}`,
+    ]
+      .filter(Boolean)
+      .join(" · ");
   }
   const { counts, retried } = item;
-  const parts = ["waiting", "failed", "abandoned", "cancelled", "running", "queued"].filter((s) => counts[s]).map((s) => `${counts[s]} ${s}`);
-  return [times(item.steps), inBatches, ...parts, retried > 0 && `${retried} retried`].filter(Boolean).join(" · ");
+  const parts = ["waiting", "failed", "abandoned", "cancelled", "running", "queued"]
+    .filter((s) => counts[s])
+    .map((s) => `${counts[s]} ${s}`);
+  return [times(item.steps), inBatches, ...parts, retried > 0 && `${retried} retried`]
+    .filter(Boolean)
+    .join(" · ");
 }
