@@ -1,7 +1,7 @@
 // The page: which view is shown follows from the address behind the #.
 
 import { locked } from "./connection.js";
-import { Frame } from "./frame.js";
+import { Frame } from "./layout.js";
 import { Login, returnToDesk } from "./login.js";
 import { Compare } from "./pages/compare.js";
 import { Costs } from "./pages/costs.js";

@@ -1,7 +1,7 @@
 // Fields for values of a JSON Schema: the form of a workflow, and the answer to a question. They keep what is typed themselves.
 
 import { Exact } from "./api.js";
-import { readNumber } from "./spelling.js";
+import { readNumber } from "./locale-input.js";
 import { html } from "./view.js";
 
 /** What a schema refers to within itself. */

@@ -4,7 +4,7 @@ import { topic } from "./api.js";
 import { now } from "./connection.js";
 import { useLive } from "./live.js";
 import { href, place } from "./router.js";
-import { ago, count } from "./text.js";
+import { ago, count } from "./format.js";
 import { html, signal, useEffect, useRef, useState } from "./view.js";
 
 const open = signal(false);

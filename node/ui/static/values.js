@@ -1,7 +1,7 @@
 // Recorded values, errors and log lines as texts.
 
 import { Exact } from "./api.js";
-import { bytes, count } from "./text.js";
+import { bytes, count } from "./format.js";
 
 const WIDE = 88; // what is longer has a line for each item
 

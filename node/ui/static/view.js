@@ -3,7 +3,7 @@
 import htm from "./vendor/htm.js";
 import { h } from "./vendor/preact.js";
 import "./vendor/signals.js"; // a component is drawn anew when a signal that it has read changes
-import { visible } from "./text.js";
+import { visible } from "./format.js";
 
 export { Component, render } from "./vendor/preact.js";
 export { useEffect, useLayoutEffect, useMemo, useRef, useState } from "./vendor/hooks.js";

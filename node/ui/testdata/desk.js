@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { fieldOf, helpOf, hintsOf, read } = await import("./desk/words.js");
+const { fieldOf, helpOf, hintsOf, read } = await import("./desk/text.js");
 const { csvOf, textOf } = await import("./desk/values.js");
 
 for (const docstring of [

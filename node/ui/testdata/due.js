@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 
 process.env.TZ = "UTC";
-const { due } = await import("./text.js");
+const { due } = await import("./format.js");
 const at = (text) => Date.parse(text);
 const now = at("2026-12-24T18:00Z");
 assert.equal(due(at("2026-12-25T07:30Z"), "Europe/Berlin", now), "Tomorrow 08:30 (07:30 here)");

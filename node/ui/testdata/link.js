@@ -27,7 +27,7 @@ async function load(url, status = 200) {
     sent.push(JSON.parse(body).token);
     return new Response('{"link":"T1"}', { status });
   };
-  const desk = await import(`./desk/place.js?${loads++}`);
+  const desk = await import(`./desk/router.js?${loads++}`);
   await desk.openLink().catch(() => {});
   return { desk, sent, shown: location.href.replace("https://node/flows/do/", "") };
 }

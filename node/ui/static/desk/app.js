@@ -5,9 +5,9 @@ import { Login, logOut } from "../login.js";
 import { Markdown } from "../markdown.js";
 import { html, render, useEffect, useRef } from "../view.js";
 import { Form } from "./form.js";
-import { To, address, asked, byLink, openLink, place, useAsked } from "./place.js";
+import { To, address, asked, byLink, openLink, place, useAsked } from "./router.js";
 import { Run } from "./run.js";
-import { STATES, helpOf, isOver, plainly, slug, title, when } from "./words.js";
+import { STATES, helpOf, isOver, plainly, slug, title, when } from "./text.js";
 
 const same = (a, b) =>
   a.workspaceId === b.workspaceId && a.module === b.module && a.target === b.target;

@@ -3,9 +3,9 @@
 import { insist, parse } from "../api.js";
 import { Field, typed } from "../fields.js";
 import { html, signal, useMemo, useRef, useState } from "../view.js";
-import { asked, go } from "./place.js";
+import { asked, go } from "./router.js";
 import { Uploads } from "./uploads.js";
-import { fieldOf, hintsOf, plainly, read, title } from "./words.js";
+import { fieldOf, hintsOf, plainly, read, title } from "./text.js";
 
 /** What a field begins with: the default of its parameter. */
 function startOf(field, text) {

@@ -4,11 +4,11 @@ import { at, get } from "../api.js";
 import { Markdown } from "../markdown.js";
 import { Table, tableIn } from "../run/data.js";
 import { Preview, isImage } from "../run/preview.js";
-import { bytes, count } from "../text.js";
+import { bytes, count } from "../format.js";
 import { html, useEffect, useState } from "../view.js";
-import { asked } from "./place.js";
+import { asked } from "./router.js";
 import { csvOf, itemsOf, pairsOf, textOf } from "./values.js";
-import { plainly, title } from "./words.js";
+import { plainly, title } from "./text.js";
 
 const LOADABLE = 16 << 20; // bytes of a value
 const LISTED = 200; // items of a list or a dict

@@ -2,9 +2,9 @@
 
 import { post, rootPath } from "../api.js";
 import { html, useState } from "../view.js";
-import { To, asked, byLink, useAsked } from "./place.js";
+import { To, asked, byLink, useAsked } from "./router.js";
 import { Given, Result } from "./result.js";
-import { STATES, isOver, plainly, when } from "./words.js";
+import { STATES, isOver, plainly, when } from "./text.js";
 
 const ADDRESS = "coflux-desk-mail";
 

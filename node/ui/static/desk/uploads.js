@@ -1,10 +1,10 @@
 // The place for the files of a parameter. They are sent as soon as they are chosen, one after the other, and the browser reads them from its disk.
 
 import { Refusal, at } from "../api.js";
-import { bytes } from "../text.js";
+import { bytes } from "../format.js";
 import { html, signal, useState } from "../view.js";
-import { asked } from "./place.js";
-import { plainly } from "./words.js";
+import { asked } from "./router.js";
+import { plainly } from "./text.js";
 
 const LARGEST = 5 * 2 ** 30;
 const MAX_NAME_BYTES = 255;

@@ -1,7 +1,7 @@
 // What a run prints and logs, as it arrives: of the selected step, or of all. It stands below the steps, or on a page of its own.
 
 import { href } from "../router.js";
-import { clock, count } from "../text.js";
+import { clock, count } from "../format.js";
 import { html, useEffect, useRef, useState } from "../view.js";
 import { Rows } from "./rows.js";
 import { Source } from "./source.js";

@@ -1,8 +1,8 @@
 // Draws the lines of a log, only those in sight, and has people select whole lines, also more than are drawn.
 
 import { Pool, put } from "../run/pool.js";
-import { clock, visible } from "../text.js";
-import { coloured, plain } from "./colours.js";
+import { clock, visible } from "../format.js";
+import { coloured, plain } from "./ansi.js";
 
 const LEVELS = ["debug", "stdout", "info", "stderr", "warn", "error"];
 const HEIGHT = 19;

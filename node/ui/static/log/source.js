@@ -2,7 +2,7 @@
 
 import { parse, read, sentence } from "../api.js";
 import { logText } from "../values.js";
-import { coloured } from "./colours.js";
+import { coloured } from "./ansi.js";
 
 const PAGE = 500;
 const KEPT = 50_000; // lines; what goes is read again when a person scrolls there

@@ -3,12 +3,12 @@
 import { topic } from "../api.js";
 import { useLive } from "../live.js";
 import { heading, href, refine } from "../router.js";
-import { compared } from "../run/compared.js";
+import { compared } from "../run/compare-tasks.js";
 import { outcome, useDetails } from "../run/details.js";
-import { useRun } from "../run/follow.js";
+import { useRun } from "../run/use-run.js";
 import { Charts, usePoints } from "../run/metrics.js";
 import { Value, errorText } from "../run/value.js";
-import { clock, count, duration } from "../text.js";
+import { clock, count, duration } from "../format.js";
 import { html, useEffect } from "../view.js";
 
 /** A run, with the document of its first step: { model, path, root, version, problem }. model is null until it is there. */

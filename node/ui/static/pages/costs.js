@@ -2,7 +2,7 @@
 
 import { useLive } from "../live.js";
 import { href, refine } from "../router.js";
-import { bytes, count, duration } from "../text.js";
+import { bytes, count, duration } from "../format.js";
 import { html } from "../view.js";
 
 const KINDS = ["workflow", "task", "person", "label", "node"];

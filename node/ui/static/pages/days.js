@@ -1,9 +1,9 @@
 // The last 30 days: a row for each workflow, a cell for each day.
 
-import { along } from "../along.js";
+import { along } from "../arrow-keys.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
-import { count } from "../text.js";
+import { count } from "../format.js";
 import { html, useEffect, useRef } from "../view.js";
 
 const DAYS = 30;

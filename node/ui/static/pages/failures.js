@@ -1,7 +1,7 @@
 // Failed runs that are alike, as one row.
 
 import { now } from "../connection.js";
-import { ago, clock } from "../text.js";
+import { ago, clock } from "../format.js";
 import { html, useState } from "../view.js";
 
 const DAY = new Intl.DateTimeFormat([], { month: "short", day: "numeric" });

@@ -2,7 +2,7 @@
 
 import { Log } from "../log/log.js";
 import { heading, href, refine } from "../router.js";
-import { useRun } from "../run/follow.js";
+import { useRun } from "../run/use-run.js";
 import { html, useEffect } from "../view.js";
 
 export function LogPage({ workspace, parts: [run], query }) {

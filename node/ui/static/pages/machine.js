@@ -1,6 +1,6 @@
 // How busy a machine is, now and in the last hour.
 
-import { bytes } from "../text.js";
+import { bytes } from "../format.js";
 import { html } from "../view.js";
 
 const HOUR = 60;

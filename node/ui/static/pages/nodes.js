@@ -3,9 +3,9 @@
 import { post, sentence, topic } from "../api.js";
 import { now } from "../connection.js";
 import { useLive } from "../live.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { bytes, count, duration } from "../text.js";
+import { bytes, count, duration } from "../format.js";
 import { html, useState } from "../view.js";
 import { Machine } from "./machine.js";
 

@@ -3,13 +3,13 @@
 import { insist, topic } from "../api.js";
 import { now } from "../connection.js";
 import { Field, encode, kindOf, resolve, typed } from "../fields.js";
-import { later } from "../later.js";
+import { later } from "../toasts.js";
 import { useLive } from "../live.js";
 import { Markdown } from "../markdown.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
 import { Beside } from "../run/preview.js";
-import { clock, duration } from "../text.js";
+import { clock, duration } from "../format.js";
 import { shown } from "../values.js";
 import { html, useMemo, useRef, useState } from "../view.js";
 

@@ -5,12 +5,12 @@ import { parameters, parseFilter } from "../filter.js";
 import { useLive } from "../live.js";
 import { topic } from "../api.js";
 import { href, refine } from "../router.js";
-import { ago, clock, due, duration } from "../text.js";
+import { ago, clock, due, duration } from "../format.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 import { Failures } from "./failures.js";
 import { Histogram } from "./histogram.js";
-import { Line } from "./line.js";
-import { Selected } from "./selected.js";
+import { Line } from "./filter-bar.js";
+import { Selected } from "./bulk-actions.js";
 import { Welcome } from "./welcome.js";
 
 const PAGE = 100;

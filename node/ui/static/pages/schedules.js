@@ -1,16 +1,16 @@
 // The schedules of the workspace, with their next and latest runs.
 
-import { along } from "../along.js";
+import { along } from "../arrow-keys.js";
 import { insist, sentence, topic } from "../api.js";
 import { now } from "../connection.js";
 import { live, useLive } from "../live.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { due, duration } from "../text.js";
+import { due, duration } from "../format.js";
 import { html, useState } from "../view.js";
-import { Ahead } from "./ahead.js";
+import { Ahead } from "./upcoming.js";
 import { Calendars, FREE_DAYS } from "./calendars.js";
-import { Change } from "./change.js";
+import { Change } from "./edit-schedule.js";
 
 const MANY = 60; // schedules; of more than these, the states of older runs are not looked up, as each takes a request
 

@@ -3,7 +3,7 @@
 import { topic } from "../api.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
-import { clock, duration } from "../text.js";
+import { clock, duration } from "../format.js";
 import { html } from "../view.js";
 
 export function Settings({ workspace }) {

@@ -2,14 +2,14 @@
 
 import { get, insist, sentence, topic } from "../api.js";
 import { Field, encode, kindOf, typed } from "../fields.js";
-import { tell } from "../later.js";
+import { tell } from "../toasts.js";
 import { useLive } from "../live.js";
-import { plainJSON } from "../plain.js";
-import { useLack } from "../rights.js";
+import { plainJSON } from "../plain-json.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Commands } from "./commands.js";
-import { Recurring } from "./recurring.js";
+import { Recurring } from "./new-schedule.js";
 import { Latest } from "./workflows.js";
 
 export function Start({ workspace, module, target, like, recurring }) {

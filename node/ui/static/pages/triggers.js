@@ -3,9 +3,9 @@
 import { insist, post, sentence, topic } from "../api.js";
 import { now } from "../connection.js";
 import { useLive } from "../live.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { ago, clock, count, duration, visible } from "../text.js";
+import { ago, clock, count, duration, visible } from "../format.js";
 import { html, useState } from "../view.js";
 import { Webhooks } from "./webhooks.js";
 

@@ -3,9 +3,9 @@
 import { at, insist, sentence, topic } from "../api.js";
 import { Copyable } from "../copy.js";
 import { useLive } from "../live.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { bytes, clock, count, duration, visible } from "../text.js";
+import { bytes, clock, count, duration, visible } from "../format.js";
 import { html, useState } from "../view.js";
 
 export function Webhooks({ workspace }) {

@@ -1,11 +1,11 @@
 // The workflows of the workspace with how their latest runs went, and the form that starts one.
 
-import { along } from "../along.js";
+import { along } from "../arrow-keys.js";
 import { topic } from "../api.js";
 import { now } from "../connection.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
-import { ago, clock, due, duration } from "../text.js";
+import { ago, clock, due, duration } from "../format.js";
 import { html } from "../view.js";
 import { Start } from "./start.js";
 

@@ -1,6 +1,6 @@
 // The canvas of the timeline.
 
-import { duration } from "../text.js";
+import { duration } from "../format.js";
 import { put } from "./pool.js";
 
 const HEIGHT = 28;

@@ -2,7 +2,7 @@
 
 import { Exact } from "../api.js";
 import { Markdown } from "../markdown.js";
-import { count } from "../text.js";
+import { count } from "../format.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
 

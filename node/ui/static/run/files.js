@@ -1,7 +1,7 @@
 // The files that the steps of a run have kept, with a preview of the selected one.
 
 import { get, sentence, topic } from "../api.js";
-import { bytes, count } from "../text.js";
+import { bytes, count } from "../format.js";
 import { html, useEffect, useMemo, useState } from "../view.js";
 import { Preview, isImage } from "./preview.js";
 

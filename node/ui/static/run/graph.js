@@ -1,7 +1,7 @@
 // The graph of a run: which step got the result of which other one, and which step called which.
 
 import { now } from "../connection.js";
-import { duration } from "../text.js";
+import { duration } from "../format.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 import { callsOf, times } from "./model.js";
 

@@ -4,16 +4,16 @@ import { insist, sentence } from "../api.js";
 import { now } from "../connection.js";
 import { Copyable } from "../copy.js";
 import { useLive } from "../live.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { clock, count, duration } from "../text.js";
+import { clock, count, duration } from "../format.js";
 import { html, useState } from "../view.js";
 import { stands } from "./causes.js";
 import { outcome, useDetails } from "./details.js";
-import { mayForget } from "./handled.js";
+import { mayForget } from "./confirm-rerun.js";
 import { times } from "./model.js";
 import { Repair, repairText } from "./repair.js";
-import { usedText } from "./used.js";
+import { usedText } from "./usage.js";
 import { Assets, Failure, Images, StreamLink, Value } from "./value.js";
 
 const LISTED = 20; // streams

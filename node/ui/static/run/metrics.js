@@ -2,7 +2,7 @@
 
 import { follow, get, read } from "../api.js";
 import { now } from "../connection.js";
-import { count } from "../text.js";
+import { count } from "../format.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 
 const DRAWN = 50; // lines of one chart

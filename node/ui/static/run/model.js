@@ -1,7 +1,7 @@
 // A run as the page knows it: events change this one model, and a frame draws what is visible of it.
 
 import { bad, causeOf } from "./causes.js";
-import { Fold } from "./fold.js";
+import { Fold } from "./step-group.js";
 
 const FOLDED = 4; // so many equal steps under one parent become one row
 const SLOW = 3; // times as long as usual

@@ -2,7 +2,7 @@
 
 import { Exact, get, parse, topic } from "../api.js";
 import { Markdown } from "../markdown.js";
-import { bytes } from "../text.js";
+import { bytes } from "../format.js";
 import { html, useEffect, useState } from "../view.js";
 
 const IMAGE = /\.(png|jpe?g|gif|webp|avif|bmp|ico)$/i;

@@ -1,10 +1,10 @@
 // Repeats a step with other arguments, or hands in its result.
 
 import { Exact, insist, sentence } from "../api.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { pretty } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
-import { mayForget } from "./handled.js";
+import { mayForget } from "./confirm-rerun.js";
 
 /** What a person has done in an attempt. */
 export function repairText({ repair, by }) {

@@ -3,7 +3,7 @@
 import { get, sentence, topic } from "../api.js";
 import { live, useLive } from "../live.js";
 import { refine } from "../router.js";
-import { bytes, count } from "../text.js";
+import { bytes, count } from "../format.js";
 import { pretty } from "../values.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Failure, Value } from "./value.js";

@@ -1,7 +1,7 @@
 // The timeline: rows of a pool with one canvas behind them, drawn at most once per frame.
 
 import { now } from "../connection.js";
-import { count, duration, visible } from "../text.js";
+import { count, duration, visible } from "../format.js";
 import { html, useEffect, useLayoutEffect, useRef } from "../view.js";
 import { chart, span, ticks } from "./chart.js";
 import { times } from "./model.js";

@@ -3,7 +3,7 @@
 import { get, parse, topic } from "../api.js";
 import { Copy } from "../copy.js";
 import { href } from "../router.js";
-import { bytes, count } from "../text.js";
+import { bytes, count } from "../format.js";
 import { streamsIn, summary, traceback } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { Data } from "./data.js";

@@ -1,7 +1,7 @@
 // Text has the colours that its codes give it, and nothing else of a terminal has an effect.
 import assert from "node:assert/strict";
 
-const { coloured, plain } = await import("./log/colours.js");
+const { coloured, plain } = await import("./log/ansi.js");
 
 const shown = (text, before) =>
   coloured(text, before).parts.map(({ text: part, name }) => [part, name]);

@@ -1,6 +1,6 @@
 // What stands in the comparison of two runs.
 import assert from "node:assert/strict";
-import { compared } from "./run/compared.js";
+import { compared } from "./run/compare-tasks.js";
 
 const run = (...steps) => ({
   steps: new Map(

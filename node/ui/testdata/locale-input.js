@@ -1,7 +1,7 @@
 // Numbers and dates in local spellings.
 import assert from "node:assert/strict";
 
-const { readDate, readNumber } = await import("./spelling.js");
+const { readDate, readNumber } = await import("./locale-input.js");
 
 for (const [typed, number] of Object.entries({
   "1.234,56": "1234.56",

@@ -3,13 +3,13 @@
 import { insist, post, sentence } from "../api.js";
 import { now } from "../connection.js";
 import { withFact } from "../filter.js";
-import { later } from "../later.js";
-import { useLack } from "../rights.js";
+import { later } from "../toasts.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { clock, count, due, duration } from "../text.js";
+import { clock, count, due, duration } from "../format.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
-import { mayForget } from "./handled.js";
+import { mayForget } from "./confirm-rerun.js";
 import { repairText } from "./repair.js";
 
 const WORDS = {

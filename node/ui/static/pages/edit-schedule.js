@@ -1,12 +1,12 @@
 // Changes when a schedule starts its workflow, or deletes it.
 
 import { insist, sentence } from "../api.js";
-import { later } from "../later.js";
-import { useLack } from "../rights.js";
-import { duration } from "../text.js";
+import { later } from "../toasts.js";
+import { useLack } from "../permissions.js";
+import { duration } from "../format.js";
 import { html, useState } from "../view.js";
 import { CalendarChoice } from "./calendars.js";
-import { timing } from "./recurring.js";
+import { timing } from "./new-schedule.js";
 
 const SPANS = [
   ["d", 86_400_000],

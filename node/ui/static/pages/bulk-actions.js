@@ -1,11 +1,11 @@
 // What can be done with several runs at once.
 
 import { insist, post, sentence } from "../api.js";
-import { later } from "../later.js";
-import { useLack } from "../rights.js";
+import { later } from "../toasts.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
-import { mayForget } from "../run/handled.js";
-import { count } from "../text.js";
+import { mayForget } from "../run/confirm-rerun.js";
+import { count } from "../format.js";
 import { html, useState } from "../view.js";
 
 const OPEN = ["queued", "running", "waiting"];

@@ -1,9 +1,9 @@
 // Runs all steps again that have failed in the same way.
 
 import { insist } from "../api.js";
-import { each } from "../pages/selected.js";
-import { useLack } from "../rights.js";
-import { count } from "../text.js";
+import { each } from "../pages/bulk-actions.js";
+import { useLack } from "../permissions.js";
+import { count } from "../format.js";
 import { html, useState } from "../view.js";
 
 const MANY = 10; // steps of which a person is asked first

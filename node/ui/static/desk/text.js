@@ -1,7 +1,7 @@
 // What a workflow says about itself, in the words of people who do not program.
 
 import { encode, kindOf } from "../fields.js";
-import { readDate } from "../spelling.js";
+import { readDate } from "../locale-input.js";
 
 /** monthly_report as "Monthly report". */
 export function title(name) {

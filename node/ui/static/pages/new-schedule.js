@@ -2,7 +2,7 @@
 
 import { insist, sentence } from "../api.js";
 import { Copyable } from "../copy.js";
-import { useLack } from "../rights.js";
+import { useLack } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
 import { CalendarChoice } from "./calendars.js";

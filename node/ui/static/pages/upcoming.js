@@ -1,7 +1,7 @@
 // What starts by itself in the next 24 hours.
 
 import { useLive } from "../live.js";
-import { due } from "../text.js";
+import { due } from "../format.js";
 import { html, useState } from "../view.js";
 
 const ROWS = 12;

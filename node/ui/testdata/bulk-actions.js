@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 globalThis.document = { hidden: true };
 globalThis.location = { hash: "" };
 globalThis.addEventListener = () => {};
-const { repeatable } = await import("./pages/selected.js");
+const { repeatable } = await import("./pages/bulk-actions.js");
 const ids = (...runs) =>
   repeatable(runs.map(([runId, status, parent]) => ({ runId, status, parent }))).map(
     (r) => r.runId,

@@ -1,6 +1,6 @@
 // What an attempt has used.
 
-import { bytes, duration } from "../text.js";
+import { bytes, duration } from "../format.js";
 
 const MUCH = 1 << 20; // bytes that are read or written; every call reads and writes some for the node
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { visible } from "./text.js";
+import { visible } from "./format.js";
 
 assert.equal(
   visible("a\u202eb\u2066\x1b[2J\n\t\u00ad\u2028\u{e0001}é漢"),

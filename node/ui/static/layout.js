@@ -2,14 +2,14 @@
 
 import { insist, sentence, topic } from "./api.js";
 import { lostSince, staleFor } from "./connection.js";
-import { Keys } from "./keys.js";
-import { Soon } from "./later.js";
+import { Keys } from "./shortcuts.js";
+import { Soon } from "./toasts.js";
 import { live, useLive } from "./live.js";
 import { Leave } from "./login.js";
-import { useLack } from "./rights.js";
+import { useLack } from "./permissions.js";
 import { heading, href, place, refine } from "./router.js";
 import { Search, SearchButton } from "./search.js";
-import { clock, count, duration } from "./text.js";
+import { clock, count, duration } from "./format.js";
 import { html, useEffect, useState } from "./view.js";
 
 const KEY = "coflux.workspace";
