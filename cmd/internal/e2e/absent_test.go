@@ -15,7 +15,7 @@ func TestPageSaysWhatIsNotThere(t *testing.T) {
 	n.expectCLI("^R", "submit", "flows/hello", `"Joe"`)
 	page := openTab(t, "http://"+n.host()+"/#/runs?q=nothing")
 	page.call("Runtime.enable", nil)
-	page.shows("No run is like this")
+	page.shows("No runs match this filter")
 	page.eval(`(() => { const f = document.getElementById("filter"); f.value = ""; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	page.shows(`"Joe"`)
 	page.eval(`(() => { const f = document.getElementById("filter"); f.value = "hello "; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
@@ -25,7 +25,7 @@ func TestPageSaysWhatIsNotThere(t *testing.T) {
 	page.eval(`location.hash = "#/compare/Rnothing"`)
 	page.shows(`run "Rnothing" does not exist`)
 	page.eval(`location.hash = "#/runs?workspace=gone"`)
-	page.shows("There is no workspace gone")
+	page.shows("The workspace gone does not exist")
 	page.eval(`(() => { const s = document.getElementById("workspace"); s.value = "default"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
 	page.shows(`"Joe"`)
 
@@ -45,9 +45,9 @@ func TestPageSaysWhatIsNotThere(t *testing.T) {
 	page.shows("Undo")
 	n.expectCLI("", "inputs", "dismiss", run+"/i1")
 	page.eval(`location.hash = "#/nodes"`)
-	page.shows("Not done")
-	page.eval(`[...document.querySelectorAll(".soon button")].find((b) => b.textContent === "Close").click()`)
-	page.awaitEval("null", `String(document.querySelector(".soon"))`)
+	page.shows("Failed:")
+	page.eval(`[...document.querySelectorAll(".toasts button")].find((b) => b.textContent === "Close").click()`)
+	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("scripts have failed: %s", page.scriptErrors)
 	}

@@ -16,7 +16,7 @@ func TestPlanningOnThePage(t *testing.T) {
 	page.eval(`location.hash = "#/schedules"`)
 	page.shows("Add a schedule")
 	page.eval(`(() => { const s = document.querySelector("select[aria-label='Add a schedule']"); s.value = "flows/hello"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
-	page.shows("Name of the schedule")
+	page.shows("Schedule name")
 	write := func(id, text string) {
 		page.eval(`(() => { const f = document.getElementById("` + id + `"); f.value = "` + text + `"; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	}
@@ -34,7 +34,7 @@ func TestPlanningOnThePage(t *testing.T) {
 	page.awaitEval("8", `document.querySelectorAll(".lane i").length`)
 	n.expectCLI("(?s)flows/hello.*every 3h", "schedules", "inspect", "greetings")
 	page.eval(`document.querySelector(".schedule button").click()`)
-	page.shows("Change")
+	page.shows("Edit")
 	page.eval(`(() => { const f = document.querySelector(".times input"); f.value = "6h"; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	press("Save")
 	page.shows("every 6 h")

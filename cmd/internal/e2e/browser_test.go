@@ -174,7 +174,7 @@ func TestPageInABrowser(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("hello", `"<b>Joe</b>"`)
 	page.eval(`location.hash = "#/runs?q=failed"`)
-	page.shows("No run is like this")
+	page.shows("No runs match this filter")
 	page.eval(`document.querySelector(".chip").click()`)
 	page.shows("hello", "Waiting for you")
 	page.eval(`location.hash = "#/nodes"`)
@@ -269,7 +269,7 @@ func (b *tab) checkPrompts(n *node) {
 	b.eval(form + `.querySelector("input").value = "x"; ` + form + `.querySelector("button").click()`)
 	b.shows("is not a number")
 	b.eval(form + `.querySelector("input").value = "12345678901234567890"; ` + form + `.querySelector("button").click()`)
-	b.shows("No run waits for an answer")
+	b.shows("No runs are waiting for an answer")
 	if got := compact(n.m.value(n, first)); got != `{"type":"dict","items":["a",12345678901234567890]}` {
 		b.t.Errorf("the answer is %s", got)
 	}
@@ -280,6 +280,6 @@ func (b *tab) checkPrompts(n *node) {
 		}
 		return ""
 	})
-	b.shows("No run waits for an answer")
+	b.shows("No runs are waiting for an answer")
 	n.expectCLI(`Status: dismissed`, "inputs", "inspect", second+"/i1")
 }

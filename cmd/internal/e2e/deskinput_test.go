@@ -59,7 +59,7 @@ func TestDeskInput(t *testing.T) {
 		document.querySelector(".drop").dispatchEvent(new DragEvent("drop", { dataTransfer: dragged }));
 	}`)
 	page.fillAndClick("Start", "field-fee", "1.200", "field-days", "01/02/2026")
-	page.shows("The name of this file is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
+	page.shows("The file name is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
 
 	offline := func(is bool) {
 		page.call("Network.emulateNetworkConditions", map[string]any{"offline": is, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1})
@@ -68,7 +68,7 @@ func TestDeskInput(t *testing.T) {
 	offline(true)
 	page.chooseFiles("sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
 	page.fillAndClick("Start", "field-fee", "1.234,56", "field-days", "31.12.2026")
-	page.shows("Press Start to send it again")
+	page.shows("Press Start to try again")
 	offline(false)
 	page.fillAndClick("Start")
 	page.shows("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)

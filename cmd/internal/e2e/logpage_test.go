@@ -106,7 +106,7 @@ func TestLogPage(t *testing.T) {
 	page.awaitEval(`sales low \x1b[2J`, logText+`.join("|")`)
 	page.awaitEval("sales", `document.querySelector(".line .fore-6").textContent`)
 	search("nothing like this")
-	page.shows("Nothing of this was printed.")
+	page.shows("No matching output.")
 
 	// A drag beyond the edge selects lines that were not drawn before.
 	search("")
@@ -156,7 +156,7 @@ func (b *tab) checkStepLogs(n *node) {
 	b.awaitEval("true", logText+`.length === 10 && `+logText+`.every((text) => text.startsWith("part"))`)
 	going := document[struct{ RunID string }](n, "submit", "printing/silent", "600", "--no-wait").RunID
 	b.eval(`location.hash = "#/run/` + going + `"`)
-	b.shows("Nothing was printed yet.")
+	b.shows("No output yet.")
 	n.expectCLI("", "runs", "cancel", going)
-	b.shows("Nothing was printed.")
+	b.shows("No output.")
 }

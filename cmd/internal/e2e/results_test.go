@@ -33,7 +33,7 @@ func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/#/run/"+table)
 	page.shows("customer 199", "200 of 300 rows")
 	page.awaitEval("0.3", `document.querySelectorAll(".answer td.number")[3]?.textContent`)
-	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Show it as Python writes it").click()`)
+	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Show as Python").click()`)
 	page.shows(`"customer 299"`)
 	page.eval(`location.hash = "#/run/` + letter + `"`)
 	page.awaitEval("fine", `document.querySelector(".answer .markdown b")?.textContent`)

@@ -111,12 +111,12 @@ func TestRunPage(t *testing.T) {
 	page.awaitEval("2", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
 
 	n.hardKill()
-	page.shows("This node does not answer", "The same error in")
+	page.shows("This node is not responding", "The same error in")
 	n.start()
 	m.ready()
 	page.awaitEval("null", `String(document.getElementById("notice"))`)
 	page.eval(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Retry").click()`)
-	page.shows(", again ")
+	page.shows(", rerun ")
 	page.awaitEval("false", `document.querySelector(".facts").textContent.includes("undefined")`)
 	page.press("Home")
 	page.shows("#2")
@@ -158,7 +158,7 @@ func TestPageStaysFluid(t *testing.T) {
 	run := document[struct{ RunID string }](n, "submit", "wide/wide", "2000", "--no-wait").RunID
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("× 2,000")
-	page.eval(`[...document.querySelectorAll(".step")].find((row) => row.innerText.includes("× 2,000")).querySelector(".twist").click()`)
+	page.eval(`[...document.querySelectorAll(".step")].find((row) => row.innerText.includes("× 2,000")).querySelector(".toggle").click()`)
 	page.call("Performance.enable", nil)
 	began, before := time.Now(), page.busySeconds()
 	await(t, 4*time.Minute, func() string {

@@ -63,14 +63,14 @@ func TestPagesOfABusyMesh(t *testing.T) {
 	}
 	views := map[string][]string{
 		"costs":                               {"close_month", "All"},
-		"runs":                                {"export_table", "waits 1 h", "in 19 h"},
+		"runs":                                {"export_table", "waiting 1 h", "in 19 h"},
 		"workflows":                           {"close_month"},
 		"schedules":                           {"paused by joe", " 06:30"},
 		"questions":                           {"Pay 129.9 EUR back for order 94711?"},
 		"nodes":                               {"lisbon", "Out of contact for 5 h"},
 		"run/" + runOf("crawl", "failed"):     {"The same error in 6 of 5,000 read_page steps", "HTTPError: 404 for this page"},
 		"run/" + runOf("refund", "completed"): {"waited ", "refund", " by "},
-		"run/" + runOf("train", "running"):    {"Nothing has moved for 5 h", "which is out of contact"},
+		"run/" + runOf("train", "running"):    {"No progress for 5 h", "which is out of contact"},
 		"run/" + runOf("clean_up", "queued"):  {"Starts ", "by eva"},
 		"run/" + runOf("refund", "waiting"):   {"Waiting for an answer", "EUR back for order"},
 		"run/" + runOf("train", "completed") + "?tab=graph": {"fit_model"},
@@ -92,7 +92,7 @@ func TestPagesOfABusyMesh(t *testing.T) {
 	page.emulate(1024, 900, "light")
 	page.overrideFields("/api/discover", `{ who: "eve", role: "read" }`)
 	page.eval(`location.hash = "#/run/` + runOf("train", "running") + `"`)
-	page.awaitEval("true This needs the role submit, and eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
+	page.awaitEval("true This requires the role submit, but eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
 	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "the time of the mesh is 2 hours ahead of rome" }] }`)
 	page.shows("Times may be wrong: the time of the mesh is 2 hours ahead of rome.")
 	if len(page.scriptErrors) > 0 {
@@ -130,9 +130,9 @@ func TestAMomentToTakeItBack(t *testing.T) {
 		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`" && !b.disabled); b?.click(); return Boolean(b); })()`)
 	}
 	press("Cancel")
-	page.shows("Cancels order in")
+	page.shows("Canceling order in")
 	press("Undo")
-	page.awaitEval("null", `String(document.querySelector(".soon"))`)
+	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
 	press("Decline")
 	page.shows("Undo")
 	press("Undo")
@@ -146,7 +146,7 @@ func TestAMomentToTakeItBack(t *testing.T) {
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.shows("An order of Eve")
 	n.expectCLI("", "inputs", "respond", run+"/i1", `{"a": 5}`)
-	page.shows("somebody answered", "Completed in")
+	page.shows("someone answered", "Completed in")
 
 	run = document[struct{ RunID string }](n, "submit", "questions/order", `"Ann"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/run/` + run + `"`)

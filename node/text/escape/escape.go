@@ -29,7 +29,7 @@ func Text(s string) string {
 }
 
 // Hidden reports whether r is a control or invisible character. The web UI uses the same rule
-// (visible in text.js).
+// (escapeInvisible in format.js).
 func Hidden(r rune) bool {
 	if r >= ' ' && r <= '~' || r == '\n' || r == '\t' { // fast path for nearly all log text
 		return false

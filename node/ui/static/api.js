@@ -1,51 +1,56 @@
-// The HTTP interface of the node that served this page.
+// Client for the HTTP API of the node that served the web UI.
 
-import { heard, locked, missed, staleFor } from "./connection.js";
+import { loginRequired, markReachable, markUnreachable, staleFor } from "./connection.js";
 
-/** A refusal by the node; code is stable, message a sentence. */
-export class Refusal extends Error {
-  constructor(status, document) {
-    super(document.message || `the node answered with status ${status}`);
+/** An error response from the node. code is stable; message is for display. */
+export class APIError extends Error {
+  constructor(status, body) {
+    super(body.message || `the node responded with status ${status}`);
     this.status = status;
-    this.code = document.error ?? "";
-    this.hint = document.hint ?? "";
-    this.details = document.details;
+    this.code = body.error ?? "";
+    this.hint = body.hint ?? "";
+    this.details = body.details;
   }
 }
 
-/** What a person is told of an error: what happened, and what to do. */
-export function sentence({ message, hint }) {
+/** Formats an error for display: what happened, followed by what to do. */
+export function errorMessage({ message, hint }) {
   return `${message}.${hint ? ` ${hint}` : ""}`;
 }
 
-/** A number that JavaScript would show otherwise than it is written. */
-export class Exact {
+/** A number whose source text JavaScript would not reproduce. */
+export class ExactNumber {
   constructor(text) {
     this.text = text;
   }
 }
 
-const PARTICULAR = /(?:^|[:,[])\s*(?:-0|-?\d+[.eE]|-?\d{16})/; // before it is a number that may be written otherwise
+// Matches numbers that may not survive a round trip.
+const INEXACT_NUMBER = /(?:^|[:,[])\s*(?:-0|-?\d+[.eE]|-?\d{16})/;
 
-/** Reads JSON and keeps numbers exact where the browser tells their text. */
+/** Parses JSON, keeping numbers exact if the browser exposes their source text. */
 export function parse(text) {
-  if (!PARTICULAR.test(text)) return JSON.parse(text); // a quarter of the time, which counts for a workflow with thousands of steps
+  // The fast path takes a quarter of the time, which matters for runs with thousands of steps.
+  if (!INEXACT_NUMBER.test(text)) return JSON.parse(text);
   return JSON.parse(text, (_, value, context) =>
     typeof value === "number" && context?.source !== undefined && context.source !== String(value)
-      ? new Exact(context.source)
+      ? new ExactNumber(context.source)
       : value,
   );
 }
 
-/** How long a reply may take. A node that hangs must not look alive. */
-const PATIENCE = 12_000;
+/** In milliseconds. A node that hangs must not appear healthy. */
+const REQUEST_TIMEOUT = 12_000;
 
-/** Where a path of the node is for the browser: a proxy may have the page below a path of its own, and the desk is one level down. */
-export function at(path) {
+/**
+ * Returns the relative URL of a node path. A proxy may serve the web UI under a path prefix, and
+ * the desk is one level deeper.
+ */
+export function nodeURL(path) {
   return (document.getElementById?.("desk") ? "../" : "") + path.slice(1);
 }
 
-/** That path of its own, or /. */
+/** Returns the proxy's path prefix, or "/". */
 export function rootPath() {
   return new URL(".", import.meta.url).pathname;
 }
@@ -54,121 +59,128 @@ async function request(path, options) {
   let response;
   let text;
   try {
-    response = await fetch(at(path), { signal: AbortSignal.timeout(PATIENCE), ...options });
+    response = await fetch(nodeURL(path), {
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT),
+      ...options,
+    });
     text = await response.text();
   } catch {
-    missed();
-    throw new Refusal(0, {
+    markUnreachable();
+    throw new APIError(0, {
       error: "unreachable",
-      message: "this node does not answer",
-      hint: "it may be stopping; another node shows the same",
+      message: "this node is not responding",
+      hint: "it may be shutting down; other nodes show the same data",
     });
   }
-  if (response.status === 502 || response.status === 504) {
-    missed();
-  } // says a proxy that stands before it
-  else {
-    heard(response.headers.get("Date"));
-  }
+  // 502 and 504 come from a proxy in front of the node.
+  if (response.status === 502 || response.status === 504) markUnreachable();
+  else markReachable(response.headers.get("Date"));
   if (response.ok) return { response, text };
-  let document = {};
+  let body = {};
   try {
-    document = JSON.parse(text);
+    body = JSON.parse(text);
   } catch {
-    /* no document */
+    /* the body is not JSON */
   }
-  if (response.status === 401) locked.value = true;
-  if (document.details?.role === "desk") location.replace(at("/do/")); // nothing else is for this person
-  throw new Refusal(response.status, document);
+  if (response.status === 401) loginRequired.value = true;
+  // This role can only use the desk.
+  if (body.details?.role === "desk") location.replace(nodeURL("/do/"));
+  throw new APIError(response.status, body);
 }
 
-function stale(path) {
+function withStaleRead(path) {
   return `${path}${path.includes("?") ? "&" : "?"}consistency=stale`;
 }
 
-/** Reads a text; without a majority it is from the node's own copy, and the frame says so. */
-export async function read(path) {
+/**
+ * Fetches a response body. Without a quorum, it falls back to the node's local state, and the
+ * layout shows a banner.
+ */
+export async function getText(path) {
   try {
     return (await request(path)).text;
   } catch (error) {
     if (error.code !== "no_quorum") throw error;
-    const { response, text } = await request(stale(path));
+    const { response, text } = await request(withStaleRead(path));
     staleFor.value = Number(response.headers.get("Coflux-Stale-For"));
     return text;
   }
 }
 
-/** Reads a document. */
+/** Fetches a JSON document. */
 export async function get(path) {
-  const text = await read(path);
+  const text = await getText(path);
   return text ? parse(text) : null;
 }
 
-/** Changes something. body is an object, or JSON text. */
+/** Sends a POST request. body is an object or a JSON string. */
 export async function post(path, body) {
   const content = typeof body === "string" ? body : JSON.stringify(body);
+  // Keepalive lets the request complete even if the tab is closed.
   const { text } = await request(path, {
     method: "POST",
     headers: { "Content-Type": "application/json" },
     body: content,
     keepalive: content.length < 10_000,
-  }); // it is sent, too, when the tab is closed
+  });
   return text ? parse(text) : null;
 }
 
-/** Is post for what must not be done twice. The request gets an id by which the mesh recognises it, so it is sent until there is an answer. */
-export async function insist(path, body) {
-  const began = Date.now();
+/**
+ * Like post, for requests that must not take effect twice. Adds a request ID that the mesh uses for
+ * deduplication, and retries if there is no response.
+ */
+export async function postIdempotent(path, body) {
+  const startedAt = Date.now();
   const rest = (typeof body === "string" ? body : JSON.stringify(body)).slice(1);
-  let id = ulid(began);
+  let id = ulid(startedAt);
   for (let attempt = 1; ; attempt++) {
     try {
       return await post(path, `{"requestId":"${id}",${rest}`);
     } catch (error) {
       const expired =
-        error.code === "expired" && error.details?.logTime && Date.now() - began < 60_000;
+        error.code === "expired" && error.details?.logTime && Date.now() - startedAt < 60_000;
       if (attempt === 4 || (!expired && error.status !== 0 && error.status !== 503)) throw error;
-      if (expired) {
-        id = ulid(Number(error.details.logTime));
-      } // it was new, so the clocks differ: nothing was done, and the time of the mesh counts
-      else {
-        await new Promise((resolve) => setTimeout(resolve, 500 * attempt));
-      }
+      // Clock skew: nothing was done, so retry with the mesh's time.
+      if (expired) id = ulid(Number(error.details.logTime));
+      else await new Promise((resolve) => setTimeout(resolve, 500 * attempt));
     }
   }
 }
 
-/** Builds a path of segments. */
+/** Builds a topic path from its segments. */
 export function topic(...parts) {
   return `/topics/${parts.map(encodeURIComponent).join("/")}`;
 }
 
-const REST = 3000; // after so many milliseconds out of sight a stream is closed
+const HIDDEN_CLOSE_DELAY = 3000; // ms before a hidden tab closes its streams
 
 /**
- * Follows a stream of events until the returned function is called. A connection that ends is opened again; without a
- * quorum the node's own copy is followed. read makes a document of a text. refused is called when the node does not open the stream.
+ * Subscribes to an event stream until the returned function is called. Reconnects when the
+ * connection ends, and falls back to the node's local state without a quorum. decode parses each
+ * message. onError is called when the node rejects the stream.
  */
-export function follow(path, { opened, event, refused, read = parse }) {
+export function subscribe(path, { onOpen, onEvent, onError, decode = parse }) {
   let source = null;
   let timer = null;
-  let tries = 0;
+  let retries = 0;
   const open = () => {
-    source = new EventSource(at(tries % 2 ? stale(path) : path));
+    source = new EventSource(nodeURL(retries % 2 ? withStaleRead(path) : path));
     source.onopen = () => {
-      opened?.();
+      onOpen?.();
     };
     source.onmessage = (message) => {
-      tries = 0;
-      event(read(message.data));
+      retries = 0;
+      onEvent(decode(message.data));
     };
     source.onerror = () => {
-      if (source.readyState !== EventSource.CLOSED) return; // it comes back by itself
+      // The browser reconnects automatically.
+      if (source.readyState !== EventSource.CLOSED) return;
       source = null;
       clearTimeout(timer);
-      tries++;
-      refused?.();
-      if (!document.hidden) timer = setTimeout(open, Math.min(500 * tries, 5000));
+      retries++;
+      onError?.();
+      if (!document.hidden) timer = setTimeout(open, Math.min(500 * retries, 5000));
     };
   };
   const close = () => {
@@ -176,24 +188,24 @@ export function follow(path, { opened, event, refused, read = parse }) {
     clearTimeout(timer);
     source = null;
   };
-  // A browser has six connections for all tabs of a node, so those that nobody looks at must not keep theirs.
-  const looked = () => {
+  // Browsers allow six connections per node across all tabs, so hidden tabs must release theirs.
+  const onVisibilityChange = () => {
     clearTimeout(timer);
-    if (document.hidden) timer = setTimeout(close, REST);
+    if (document.hidden) timer = setTimeout(close, HIDDEN_CLOSE_DELAY);
     else if (!source) open();
   };
-  document.addEventListener("visibilitychange", looked);
+  document.addEventListener("visibilitychange", onVisibilityChange);
   open();
-  if (document.hidden) looked(); // it was opened in the background
+  if (document.hidden) onVisibilityChange(); // opened in a background tab
   return () => {
-    document.removeEventListener("visibilitychange", looked);
+    document.removeEventListener("visibilitychange", onVisibilityChange);
     close();
   };
 }
 
 const ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
-/** A ULID of a time in milliseconds. */
+/** Returns a ULID for a timestamp in milliseconds. */
 function ulid(now) {
   let text = "";
   for (let i = 0, t = now; i < 10; i++, t = Math.floor(t / 32)) text = ALPHABET[t % 32] + text;

@@ -1,7 +1,7 @@
-// The page: which view is shown follows from the address behind the #.
+// Entry point of the web UI. The URL fragment selects the view.
 
-import { locked } from "./connection.js";
-import { Frame } from "./layout.js";
+import { loginRequired } from "./connection.js";
+import { Layout } from "./layout.js";
 import { Login, returnToDesk } from "./login.js";
 import { Compare } from "./pages/compare.js";
 import { Costs } from "./pages/costs.js";
@@ -12,15 +12,16 @@ import { Questions } from "./pages/questions.js";
 import { Run } from "./pages/run.js";
 import { Runs } from "./pages/runs.js";
 import { Schedules } from "./pages/schedules.js";
+import { Settings } from "./pages/settings.js";
 import { Triggers } from "./pages/triggers.js";
 import { Workflows } from "./pages/workflows.js";
-import { Settings } from "./pages/settings.js";
-import { place } from "./router.js";
+import { route } from "./router.js";
 import { Component, html, render } from "./view.js";
 
 /**
- * The table of views: #/<name>/<parts>. The ones with a title are in the rail, unless they stand under another one. A page is a component
- * with the properties workspace (its id), parts and query. The search finds those with a title or the field about.
+ * The route table: #/<name>/<parts>. Views with a title and no parent appear in the sidebar. page
+ * is a component with the props workspace (an ID), parts and query. Search lists the views that
+ * have a title or a description.
  */
 const pages = [
   { name: "runs", title: "Runs", page: Runs },
@@ -29,21 +30,21 @@ const pages = [
   { name: "questions", title: "Questions", page: Questions },
   { name: "nodes", title: "Nodes", page: Nodes },
   { name: "costs", title: "Costs", page: Costs },
-  { name: "run", under: "runs", page: Run },
-  { name: "compare", under: "runs", page: Compare },
-  { name: "days", under: "workflows", about: "The last 30 days", page: Days },
+  { name: "run", parent: "runs", page: Run },
+  { name: "compare", parent: "runs", page: Compare },
+  { name: "days", parent: "workflows", description: "The last 30 days", page: Days },
   {
     name: "triggers",
-    under: "schedules",
-    about: "Triggers: new files, rows and requests",
+    parent: "schedules",
+    description: "Triggers: new files, rows and requests",
     page: Triggers,
   },
-  { name: "settings", under: "nodes", about: "Alerts, secrets and limits", page: Settings },
-  { name: "log", under: "runs", page: LogPage },
+  { name: "settings", parent: "nodes", description: "Alerts, secrets and limits", page: Settings },
+  { name: "log", parent: "runs", page: LogPage },
 ];
 
-/** Keeps a mistake in one page from taking the rail with it. */
-class Guard extends Component {
+/** Prevents an error in one view from breaking the sidebar. */
+class ErrorBoundary extends Component {
   componentDidCatch(error) {
     console.error(error);
     this.setState({ error });
@@ -53,7 +54,7 @@ class Guard extends Component {
     return error
       ? html`
         <p class="problem">
-          This view has failed: ${String(error.message)}. <a href="#/runs">Show the runs</a>
+          This view failed to render: ${String(error.message)}. <a href="#/runs">Go to runs</a>
         </p>
       `
       : children;
@@ -61,13 +62,13 @@ class Guard extends Component {
 }
 
 function App() {
-  if (locked.value) return html`<${Login} done=${() => location.reload()} />`;
-  const { name, parts, query } = place.value;
+  if (loginRequired.value) return html`<${Login} done=${() => location.reload()} />`;
+  const { name, parts, query } = route.value;
   const entry = pages.find((p) => p.name === name) ?? pages[0];
   return html`
-    <${Frame} pages=${pages} entry=${entry}>
+    <${Layout} pages=${pages} entry=${entry}>
       ${(workspace) => html`
-        <${Guard} key=${`${entry.name}/${parts.join("/")}`}>
+        <${ErrorBoundary} key=${`${entry.name}/${parts.join("/")}`}>
           <${entry.page} workspace=${workspace} parts=${parts} query=${query} />
         <//>
       `}

@@ -1,7 +1,8 @@
-// Rows of small marks that are links: Tab leads to the last one, and the arrows from there to the others.
+// Keyboard navigation for rows of small links: Tab focuses the last link, and the arrow keys move
+// between links.
 
-/** What such a row does with a key. */
-export function along(event) {
+/** Handles a keydown event on such a row. */
+export function focusWithArrowKeys(event) {
   const step = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
   if (!step) return;
   const links = [...event.currentTarget.querySelectorAll("a")];

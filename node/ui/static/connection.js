@@ -1,40 +1,43 @@
-// Whether what the page shows is true: set by every request, shown by the one bar of the frame.
+// Connection state. Every request updates it, and the layout's status banner displays it.
 
 import { signal } from "./view.js";
 
-/** Since when this node has not answered, in ms; null while it answers. */
-export const lostSince = signal(null);
+/** When this node last responded, in ms; null while it is reachable. */
+export const unreachableSince = signal(null);
 
-/** How old the copy of the state is from which this node answers without a majority, in ms; null with a majority, -1 if it has no copy. */
+/**
+ * The age in ms of the local state that this node serves without a quorum; null with a quorum, and
+ * -1 if the node has no state.
+ */
 export const staleFor = signal(null);
 
-/** Whether the node asks for a token. */
-export const locked = signal(false);
+/** Whether the node requires a token. */
+export const loginRequired = signal(false);
 
-const APART = 5000; // the node tells its time in whole seconds, and an answer takes a while
-let ahead = 0; // ms by which the clock of this browser is ahead of the node's, if they are far apart
-const time = () => Date.now() - ahead;
+const SKEW_TOLERANCE = 5000; // the Date header has whole seconds, and responses take time to arrive
+let skew = 0; // ms by which the browser's clock is ahead of the node's; 0 within the tolerance
+const nodeTime = () => Date.now() - skew;
 
-/** The time for durations that go on, as the node has it. It stops while nothing new arrives. */
-export const now = signal(time());
+/** The node's current time, for live durations. It stops while the node is unreachable. */
+export const now = signal(nodeTime());
 setInterval(() => {
-  if (!document.hidden && lostSince.value === null) now.value = time();
+  if (!document.hidden && unreachableSince.value === null) now.value = nodeTime();
 }, 500);
 
-let heardAt = time();
+let lastResponseAt = nodeTime();
 
-/** The node has answered; date is what its clock showed. */
-export function heard(date) {
-  const apart = Date.now() - Date.parse(date);
-  if (Math.abs(apart - ahead) > APART) {
-    ahead = Math.abs(apart) > APART ? apart : 0;
-    now.value = time();
+/** Records a response from the node. date is its Date header. */
+export function markReachable(date) {
+  const offset = Date.now() - Date.parse(date);
+  if (Math.abs(offset - skew) > SKEW_TOLERANCE) {
+    skew = Math.abs(offset) > SKEW_TOLERANCE ? offset : 0;
+    now.value = nodeTime();
   }
-  heardAt = time();
-  lostSince.value = null;
+  lastResponseAt = nodeTime();
+  unreachableSince.value = null;
 }
 
-/** The node has not answered. */
-export function missed() {
-  lostSince.value ??= heardAt;
+/** Records that the node did not respond. */
+export function markUnreachable() {
+  unreachableSince.value ??= lastResponseAt;
 }

@@ -1,22 +1,27 @@
-// Buttons that copy a text.
+// Copy-to-clipboard buttons.
 
 import { html, useState } from "./view.js";
 
-/** A button that copies a text. Browsers allow it only on loopback and with HTTPS; elsewhere the text can be selected. */
+/**
+ * A button that copies text. The clipboard API requires loopback or HTTPS; elsewhere, users select
+ * the text instead.
+ */
 export function Copy({ text, children }) {
-  const [done, setDone] = useState(false);
+  const [copied, setCopied] = useState(false);
   const copy = async () => {
     await navigator.clipboard.writeText(text);
-    setDone(true);
-    setTimeout(() => setDone(false), 1500);
+    setCopied(true);
+    setTimeout(() => setCopied(false), 1500);
   };
   return (
     navigator.clipboard &&
-    html`<button type="button" class="copy" onClick=${copy}>${done ? "Copied" : children}</button>`
+    html`
+      <button type="button" class="copy" onClick=${copy}>${copied ? "Copied" : children}</button>
+    `
   );
 }
 
-/** A command or a file, with the button. */
+/** A command or file listing with a copy button. */
 export function Copyable({ text }) {
   return html`<div class="copyable"><pre>${text}</pre><${Copy} text=${text}>Copy<//></div>`;
 }

@@ -1,11 +1,12 @@
-// Fields for values of a JSON Schema: the form of a workflow, and the answer to a question. They keep what is typed themselves.
+// Form fields for JSON Schema values, used by workflow forms and questions. The inputs are
+// uncontrolled.
 
-import { Exact } from "./api.js";
-import { readNumber } from "./locale-input.js";
+import { ExactNumber } from "./api.js";
+import { parseNumber } from "./locale-input.js";
 import { html } from "./view.js";
 
-/** What a schema refers to within itself. */
-export function resolve(schema, root) {
+/** Resolves a schema's local $ref. */
+export function resolveRef(schema, root) {
   const [, group, name] =
     (typeof schema?.$ref === "string" && schema.$ref.match(/^#\/(\$defs|definitions)\/(\w+)$/)) ||
     [];
@@ -14,57 +15,63 @@ export function resolve(schema, root) {
 
 const TYPES = { date: "date", time: "time", "date-time": "datetime-local" };
 
-/** How a value is typed: { kind: choice, switch, number, text or json }. Without a schema, everything fits. */
-export function kindOf(schema, root = schema) {
-  const s = resolve(schema, root);
-  const some = s?.anyOf?.filter((one) => one.type !== "null");
-  if (some?.length === 1 && some.length < s.anyOf.length) {
-    return { ...kindOf(some[0], root), nullable: true };
+/**
+ * Describes the field for a schema. kind is choice, switch, number, text or json. Without a schema,
+ * any value is accepted.
+ */
+export function fieldForSchema(schema, root = schema) {
+  const s = resolveRef(schema, root);
+  const nonNull = s?.anyOf?.filter((option) => option.type !== "null");
+  if (nonNull?.length === 1 && nonNull.length < s.anyOf.length) {
+    return { ...fieldForSchema(nonNull[0], root), nullable: true };
   }
   if (Array.isArray(s?.enum)) {
-    return { kind: "choice", texts: s.enum.map((v) => JSON.stringify(v)) };
+    return { kind: "choice", choices: s.enum.map((v) => JSON.stringify(v)) };
   }
   switch (s?.type) {
     case "boolean":
       return { kind: "switch" };
     case "integer":
     case "number":
-      return { kind: "number", whole: s.type === "integer" };
+      return { kind: "number", integer: s.type === "integer" };
     case "string":
       return { kind: "text", type: TYPES[s.format] ?? "text" };
   }
   return {
     kind: "json",
-    free: !s || Object.keys(s).length === 0,
+    freeForm: !s || Object.keys(s).length === 0,
     type: s?.type,
     decimal: s?.title === "a decimal number",
   };
 }
 
-/** The value as JSON text, as it was written. */
-const write = (value) =>
+/** Serializes a value as JSON, preserving exact numbers. */
+const toJSON = (value) =>
   JSON.stringify(value, (_, v) =>
-    v instanceof Exact ? (JSON.rawJSON?.(v.text) ?? Number(v.text)) : v,
+    v instanceof ExactNumber ? (JSON.rawJSON?.(v.text) ?? Number(v.text)) : v,
   );
 
-/** What a field shows for a value of a document. */
-export function typed(field, value) {
+/** Returns the text that a field displays for a value. */
+export function toInputValue(field, value) {
   if (value === undefined || (value === null && field.kind !== "json")) return "";
   if (field.kind === "text" && typeof value === "string") {
-    return field.type === "datetime-local" ? local(value) : value;
+    return field.type === "datetime-local" ? toLocalDateTime(value) : value;
   }
-  return write(value);
+  return toJSON(value);
 }
 
-/** A point in time as a browser's field takes it: in local time, without a zone. */
-function local(text) {
-  const at = new Date(text);
-  if (!/T.*(Z|[+-]\d\d:?\d\d)$/i.test(text) || Number.isNaN(at.getTime())) return text;
-  return new Date(at - at.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
+/** Converts a timestamp to the format of a datetime-local input: local time without a zone. */
+function toLocalDateTime(text) {
+  const date = new Date(text);
+  if (!/T.*(Z|[+-]\d\d:?\d\d)$/i.test(text) || Number.isNaN(date.getTime())) return text;
+  return new Date(date - date.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
 }
 
-/** The JSON text of what was typed. It throws a sentence if that is not what the field takes. start is what the field began with. */
-export function encode(field, text, start) {
+/**
+ * Converts a field's text to JSON, and throws a user-facing error if it is invalid. initial is the
+ * field's initial text.
+ */
+export function encode(field, text, initial) {
   if (field.kind === "text") {
     return JSON.stringify(
       field.type === "datetime-local" && text
@@ -72,43 +79,49 @@ export function encode(field, text, start) {
         : text,
     );
   }
-  const plain = text.trim();
-  if (field.nullable && plain === "null") return plain;
+  const trimmed = text.trim();
+  if (field.nullable && trimmed === "null") return trimmed;
   switch (field.kind) {
     case "choice":
     case "switch":
-      if (plain === "") throw new Error("Nothing is chosen yet.");
-      return plain;
+      if (trimmed === "") throw new Error("Select an option.");
+      return trimmed;
+    // A stored 1.125 is not ambiguous.
     case "number":
-      return text === start && /^-?[1-9]\d*\.\d+$/.test(text) && !field.whole
+      return text === initial && /^-?[1-9]\d*\.\d+$/.test(text) && !field.integer
         ? text
-        : readNumber(text, field.whole); // a stored 1.125 is not ambiguous
+        : parseNumber(text, field.integer);
   }
-  if (field.decimal && !/^("|null$)/.test(plain)) return encode({ kind: "number" }, text, start);
+  if (field.decimal && !/^("|null$)/.test(trimmed)) {
+    return encode({ kind: "number" }, text, initial);
+  }
   try {
-    const value = JSON.parse(plain);
+    const value = JSON.parse(trimmed);
     const type = Array.isArray(value) ? "array" : typeof value;
     if (["array", "object"].includes(field.type) && type !== field.type) {
       throw new TypeError(
-        `This has to be ${field.type === "array" ? 'a list: ["a", 1]' : 'an object: {"a": 1}'}`,
+        `This must be ${field.type === "array" ? 'a list: ["a", 1]' : 'an object: {"a": 1}'}`,
       );
     }
-    return plain;
+    return trimmed;
   } catch (error) {
     if (error instanceof TypeError) throw error;
-    if (field.free) return JSON.stringify(text);
-    throw new Error('This is not JSON. Texts and keys need double quotes: {"a": ["b", 1]}');
+    if (field.freeForm) return JSON.stringify(text);
+    throw new Error('This is not valid JSON. Strings and keys need double quotes: {"a": ["b", 1]}');
   }
 }
 
-/** One field. start is the text that it begins with, empty what an empty field means. Its value is that of the element with the id. */
-export function Field({ id, field, start, empty, describedby }) {
-  const common = { id, name: id, "aria-describedby": describedby };
+/**
+ * A form field. initial is its initial text, and empty is the value used if it is left blank. Read
+ * its value from the element with the given id.
+ */
+export function Field({ id, field, initial, empty, describedBy }) {
+  const common = { id, name: id, "aria-describedby": describedBy };
   switch (field.kind) {
     case "choice":
     case "switch": {
-      const texts = field.texts ?? ["true", "false"];
-      const word = (text) =>
+      const choices = field.choices ?? ["true", "false"];
+      const label = (text) =>
         field.kind === "switch"
           ? { true: "yes", false: "no" }[text]
           : text.startsWith('"')
@@ -117,17 +130,19 @@ export function Field({ id, field, start, empty, describedby }) {
       return html`
         <select ...${common}>
           ${
-            (!start || empty !== undefined) &&
+            (!initial || empty !== undefined) &&
             html`
-              <option value="" selected=${!start}>
-                ${empty === undefined ? "choose" : (word(empty) ?? empty)}
+              <option value="" selected=${!initial}>
+                ${empty === undefined ? "choose" : (label(empty) ?? empty)}
               </option>
             `
           }
-          ${texts
+          ${choices
             .filter((t) => t !== empty)
             .map(
-              (t) => html`<option key=${t} value=${t} selected=${t === start}>${word(t)}</option>`,
+              (t) => html`
+                <option key=${t} value=${t} selected=${t === initial}>${label(t)}</option>
+              `,
             )}
         </select>
       `;
@@ -136,20 +151,20 @@ export function Field({ id, field, start, empty, describedby }) {
       return html`
         <textarea
           ...${common}
-          rows=${start.includes("\n") ? 6 : 1}
+          rows=${initial.includes("\n") ? 6 : 1}
           spellcheck="false"
           autocomplete="off"
           placeholder=${
             empty ??
-            (field.free ? "text or JSON" : field.type === "array" ? '["a", 1]' : '{"a": 1}')
+            (field.freeForm ? "text or JSON" : field.type === "array" ? '["a", 1]' : '{"a": 1}')
           }
-          defaultValue=${start}
+          defaultValue=${initial}
         ></textarea>
       `;
   }
   const text = empty?.startsWith('"') ? JSON.parse(empty) : empty;
-  if (/[\r\n]/.test(start)) {
-    // an input would remove the line ends
+  // An <input> would strip the line breaks.
+  if (/[\r\n]/.test(initial)) {
     return html`
       <textarea
         ...${common}
@@ -157,7 +172,7 @@ export function Field({ id, field, start, empty, describedby }) {
         spellcheck="false"
         autocomplete="off"
         placeholder=${text}
-        defaultValue=${start}
+        defaultValue=${initial}
       ></textarea>
     `;
   }
@@ -170,7 +185,7 @@ export function Field({ id, field, start, empty, describedby }) {
       spellcheck="false"
       autocomplete="off"
       placeholder=${text}
-      defaultValue=${start}
+      defaultValue=${initial}
     />
   `;
 }

@@ -1,4 +1,5 @@
-// The filter line of the runs: `failed 4711 by:ann since:2d`. It is in the address, so a view can be sent to a colleague.
+// The filter query of the run list, such as `failed 4711 by:ann since:2d`. It is stored in the URL,
+// so views can be shared.
 
 export const STATES = [
   "queued",
@@ -12,100 +13,107 @@ export const STATES = [
 
 const UNITS = { m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** The time that a word means: `2d`, `36h` and `30m` ago, `today`, `yesterday`, the latest `18:30`, or a date. A day may have a time: `yesterday 18:30`. */
-function moment(key, text, now) {
+/**
+ * Parses a time: `2d`, `36h` or `30m` ago, `today`, `yesterday`, the most recent `18:30`, or a
+ * date. A day can include a time: `yesterday 18:30`.
+ */
+function parseTime(key, text, now) {
   const [, n, unit] = text.match(/^(\d+(?:\.\d+)?)([mhd])$/) ?? [];
   if (unit) return Math.round(now - n * UNITS[unit]);
   const [, day, hour = 0, minute = 0] =
     text.match(/^(today|yesterday)?(?:(?:^|[ T])(\d{1,2}):(\d\d))?$/) ?? [];
-  const at = new Date(now);
+  const date = new Date(now);
   if (text && (day || hour) && hour < 24 && minute < 60) {
-    at.setHours(hour, minute, 0, 0);
-    if (day === "yesterday" || (!day && at > now)) at.setDate(at.getDate() - 1);
-    return at.getTime();
+    date.setHours(hour, minute, 0, 0);
+    if (day === "yesterday" || (!day && date > now)) date.setDate(date.getDate() - 1);
+    return date.getTime();
   }
-  at.setTime(new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text).getTime());
-  if (!Number.isNaN(at.getTime())) return at.getTime();
+  date.setTime(new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text).getTime());
+  if (!Number.isNaN(date.getTime())) return date.getTime();
   throw new Error(
-    `"${key}:${text}" is no time. Write it like ${key}:2d, ${key}:36h, ${key}:18:30, ${key}:yesterday or ${key}:2026-12-24T18:30`,
+    `"${key}:${text}" is not a valid time. Use a form such as ${key}:2d, ` +
+      `${key}:36h, ${key}:18:30, ${key}:yesterday or ${key}:2026-12-24T18:30`,
   );
 }
 
-/** The words of a line. Quotes keep some together: `by:"Ann Lee"`. */
-export function wordsOf(line) {
-  return line.match(/(?:[^\s"]|"[^"]*"?)+/g) ?? [];
+/** Splits a query into terms. Quotes group words: `by:"Ann Lee"`. */
+export function splitTerms(query) {
+  return query.match(/(?:[^\s"]|"[^"]*"?)+/g) ?? [];
 }
 
-/** Reads the line: { statuses, workflow, since, until, search }, with times in ms. It throws a sentence if it makes no sense. */
-export function parseFilter(line, now) {
+/**
+ * Parses a query into { statuses, workflow, since, until, search }, with times in ms. Throws a
+ * user-facing error if the query is invalid.
+ */
+export function parseFilter(query, now) {
   const filter = { statuses: [], workflow: "", since: 0, until: 0, search: [] };
-  for (const word of wordsOf(line)) {
-    const [, key, text] = word.match(/^(status|workflow|since|until):(.*)$/) ?? [
+  for (const term of splitTerms(query)) {
+    const [, key, text] = term.match(/^(status|workflow|since|until):(.*)$/) ?? [
       null,
-      STATES.includes(word) ? "status" : "search",
-      word,
+      STATES.includes(term) ? "status" : "search",
+      term,
     ];
+    // The node searches arguments, errors, users and so on.
     if (key === "search") {
-      filter.search.push(word);
-    } // the node looks for it in arguments, errors, people, ...
-    else if (key === "status" && text.split(",").every((s) => STATES.includes(s))) {
+      filter.search.push(term);
+    } else if (key === "status" && text.split(",").every((s) => STATES.includes(s))) {
       filter.statuses.push(...text.split(","));
     } else if (key === "status") {
-      throw new Error(`There is no state "${text}". There are ${STATES.join(", ")}`);
+      throw new Error(`Unknown state "${text}". Valid states: ${STATES.join(", ")}`);
     } else if (key === "workflow") {
       filter.workflow = text.replaceAll('"', "");
     } else {
-      filter[key] = moment(key, text.replaceAll('"', ""), now);
+      filter[key] = parseTime(key, text.replaceAll('"', ""), now);
     }
   }
   return filter;
 }
 
-/** The parameters of /api/runs for a filter. */
-export function parameters(filter) {
-  const given = {
+/** Returns the /api/runs parameters for a filter. */
+export function toParams(filter) {
+  const params = {
     status: filter.statuses.join(","),
     workflow: filter.workflow,
     since: filter.since,
     until: filter.until,
     search: filter.search.join(" "),
   };
-  return Object.fromEntries(Object.entries(given).filter(([, value]) => value));
+  return Object.fromEntries(Object.entries(params).filter(([, value]) => value));
 }
 
-/** The line with a state switched on or off. */
-export function toggled(line, state) {
-  const words = wordsOf(line);
+/** Returns the query with a state toggled. */
+export function toggleState(query, state) {
+  const terms = splitTerms(query);
   return (
-    words.includes(state)
-      ? words.filter((w) => w !== state)
-      : [state, ...words.filter((w) => !STATES.includes(w))]
+    terms.includes(state)
+      ? terms.filter((w) => w !== state)
+      : [state, ...terms.filter((w) => !STATES.includes(w))]
   ).join(" ");
 }
 
-/** The value that the line gives a fact, as ann in by:ann; "" for none. */
-export function factOf(line, name) {
+/** Returns the value of a name:value term, such as ann in by:ann, or "" if there is none. */
+export function getTerm(query, name) {
   return (
-    wordsOf(line)
+    splitTerms(query)
       .find((w) => w.startsWith(`${name}:`))
       ?.slice(name.length + 1)
       .replaceAll('"', "") ?? ""
   );
 }
 
-/** The line with another value for a fact; without one, it has none. */
-export function withFact(line, name, value) {
-  const words = wordsOf(line).filter((w) => !w.startsWith(`${name}:`));
-  if (value) words.push(`${name}:${/\s/.test(value) ? `"${value}"` : value}`);
-  return words.join(" ");
+/** Returns the query with a name:value term replaced, or removed if value is empty. */
+export function withTerm(query, name, value) {
+  const terms = splitTerms(query).filter((w) => !w.startsWith(`${name}:`));
+  if (value) terms.push(`${name}:${/\s/.test(value) ? `"${value}"` : value}`);
+  return terms.join(" ");
 }
 
-/** The line with another span of time; without one, it has none. */
-export function during(line, since, until) {
-  const words = wordsOf(line).filter((w) => !/^(since|until):/.test(w));
+/** Returns the query with its time range replaced, or removed if none is given. */
+export function withTimeRange(query, since, until) {
+  const terms = splitTerms(query).filter((w) => !/^(since|until):/.test(w));
   const local = (ms) =>
     new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
-  if (since) words.push(`since:${local(since)}`);
-  if (until) words.push(`until:${local(until)}`);
-  return words.join(" ");
+  if (since) terms.push(`since:${local(since)}`);
+  if (until) terms.push(`until:${local(until)}`);
+  return terms.join(" ");
 }

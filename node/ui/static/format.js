@@ -1,10 +1,11 @@
-// How the page writes texts, times and sizes.
+// Formatting of text, times and sizes.
 
 /**
- * A text with control characters and invisible ones as codes, so that what a run says cannot look like other text: U+202E turns
- * the direction of what follows. Line ends and tabs stay. The CLI has the same rule.
+ * Escapes control and invisible characters, so that a run's output cannot spoof other text (U+202E,
+ * for example, reverses the text direction). Newlines and tabs are kept. The CLI applies the same
+ * rule.
  */
-export function visible(text) {
+export function escapeInvisible(text) {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => {
     const code = c.codePointAt(0);
     if (c === "\n" || c === "\t") return c;
@@ -12,7 +13,7 @@ export function visible(text) {
   });
 }
 
-/** Milliseconds as a person reads them. */
+/** Formats a duration given in milliseconds. */
 export function duration(ms) {
   if (ms === null || ms === undefined || Number.isNaN(ms)) return "";
   if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;
@@ -25,7 +26,7 @@ export function duration(ms) {
   return `${Math.round(minutes / 1440)} days`;
 }
 
-/** How long ago something was, in short. */
+/** Formats an age in short form. */
 export function ago(ms) {
   const minutes = Math.floor(ms / 60_000);
   if (minutes < 1) return "now";
@@ -36,21 +37,25 @@ export function ago(ms) {
       : `${Math.floor(minutes / 1440)} d`;
 }
 
-const TIME = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" }); // to make one takes longer than to use it a hundred times
+// Creating a formatter costs more than using it a hundred times.
+const TIME_FORMAT = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 
-/** A point in time, the day only when it is not today. */
-export function clock(ms) {
-  const at = new Date(ms);
-  const time = TIME.format(at);
-  return at.toDateString() === new Date().toDateString()
+/** Formats a timestamp, omitting the date if it is today. */
+export function timestamp(ms) {
+  const date = new Date(ms);
+  const time = TIME_FORMAT.format(date);
+  return date.toDateString() === new Date().toDateString()
     ? time
-    : `${at.toLocaleDateString()} ${time}`;
+    : `${date.toLocaleDateString()} ${time}`;
 }
 
 const formats = new Map(); // by zone
 
-/** The parts of a time as the clocks of a time zone show it; those of this browser without a zone, or if it does not know the zone. */
-function parts(ms, zone) {
+/**
+ * Returns the parts of a timestamp in a time zone. Uses the browser's zone if zone is missing or
+ * unknown.
+ */
+function dateParts(ms, zone) {
   if (!formats.has(zone)) {
     const options = {
       weekday: "short",
@@ -69,29 +74,35 @@ function parts(ms, zone) {
     }
     formats.set(zone, format);
   }
-  const at = Object.fromEntries(
+  const fields = Object.fromEntries(
     formats
       .get(zone)
       .formatToParts(ms)
       .map(({ type, value }) => [type, value]),
   );
-  return { ...at, date: Date.parse(`${at.month} ${at.day}, ${at.year} UTC`) / 86_400_000 };
+  return {
+    ...fields,
+    date: Date.parse(`${fields.month} ${fields.day}, ${fields.year} UTC`) / 86_400_000,
+  };
 }
 
-/** A due time: "Today 08:30", "Tomorrow 08:30", "Mon, Dec 28 07:00". It is that of a time zone, and what clocks here show stands behind it if they differ. */
-export function due(ms, zone, now = Date.now()) {
+/**
+ * Formats a due time in a time zone: "Today 08:30", "Tomorrow 08:30", "Mon, Dec 28 07:00". Appends
+ * the local time if it differs.
+ */
+export function dueTime(ms, zone, now = Date.now()) {
   const time = (p) => `${p.hour}:${p.minute}`;
   const day = (p, today) =>
     ({ "-1": "Yesterday", 0: "Today", 1: "Tomorrow" })[p.date - today.date] ??
     `${p.weekday}, ${p.month} ${p.day}${p.year === today.year ? "" : ` ${p.year}`}`;
-  const [at, here] = [parts(ms, zone), parts(ms)];
-  const text = `${day(at, parts(now, zone))} ${time(at)}`;
-  return time(here) === time(at)
+  const [zoned, local] = [dateParts(ms, zone), dateParts(ms)];
+  const text = `${day(zoned, dateParts(now, zone))} ${time(zoned)}`;
+  return time(local) === time(zoned)
     ? text
-    : `${text} (${here.date === at.date ? "" : `${day(here, parts(now))} `}${time(here)} here)`;
+    : `${text} (${local.date === zoned.date ? "" : `${day(local, dateParts(now))} `}${time(local)} here)`;
 }
 
-/** A number of bytes. */
+/** Formats a size in bytes. */
 export function bytes(n) {
   const units = ["bytes", "KiB", "MiB", "GiB", "TiB"];
   let i = 0;
@@ -99,7 +110,7 @@ export function bytes(n) {
   return `${i ? n.toFixed(1) : n} ${n === 1 && i === 0 ? "byte" : units[i]}`;
 }
 
-/** A number with its noun: "1 step", "10,000 steps". */
-export function count(n, one, many = `${one}s`) {
-  return `${n.toLocaleString("en")} ${n === 1 ? one : many}`;
+/** Formats a count with its noun: "1 step", "10,000 steps". */
+export function count(n, singular, plural = `${singular}s`) {
+  return `${n.toLocaleString("en")} ${n === 1 ? singular : plural}`;
 }

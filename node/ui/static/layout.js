@@ -1,80 +1,94 @@
-// What is around every page: the rail with the views, the mesh at its foot, and the bar that says when something is not true any more.
+// The layout around every view: the sidebar with navigation and mesh status, and the status banner.
 
-import { insist, sentence, topic } from "./api.js";
-import { lostSince, staleFor } from "./connection.js";
-import { Keys } from "./shortcuts.js";
-import { Soon } from "./toasts.js";
+import { errorMessage, postIdempotent, topic } from "./api.js";
+import { staleFor, unreachableSince } from "./connection.js";
+import { count, duration, timestamp } from "./format.js";
 import { live, useLive } from "./live.js";
-import { Leave } from "./login.js";
-import { useLack } from "./permissions.js";
-import { heading, href, place, refine } from "./router.js";
+import { LogoutButton } from "./login.js";
+import { useDeniedReason } from "./permissions.js";
+import { href, pageTitle, route, updateQuery } from "./router.js";
 import { Search, SearchButton } from "./search.js";
-import { clock, count, duration } from "./format.js";
+import { ShortcutsDialog } from "./shortcuts.js";
+import { Toasts } from "./toasts.js";
 import { html, useEffect, useState } from "./view.js";
 
-const KEY = "coflux.workspace";
+const STORAGE_KEY = "coflux.workspace";
 
-function remembered() {
+function loadLastWorkspace() {
   try {
-    return localStorage.getItem(KEY);
+    return localStorage.getItem(STORAGE_KEY);
   } catch {
     return null;
   }
 }
 
-function remember(name) {
+function saveLastWorkspace(name) {
   try {
-    localStorage.setItem(KEY, name);
+    localStorage.setItem(STORAGE_KEY, name);
   } catch {
-    /* a private window */
+    /* storage may be unavailable in a private window */
   }
 }
 
-/** The workspaces of the project, and the one that the address names, or else the one that was chosen last. */
+/**
+ * Returns the project's workspaces and the selected one: the one named in the URL, or else the last
+ * one used.
+ */
 function useWorkspace() {
   const { value, problem } = useLive("/topics/workspaces", 10_000);
   const all = Object.entries(value ?? {})
     .filter(([, w]) => w.state !== "archived")
     .map(([id, w]) => ({ id, ...w }))
     .sort((a, b) => a.name.localeCompare(b.name));
-  const named = (name) => all.find((w) => w.name === name);
-  const asked = place.value.query.workspace;
-  const chosen = asked ? named(asked) : (named(remembered()) ?? named("default") ?? all[0]); // never another one than the address says
+  const byName = (name) => all.find((w) => w.name === name);
+  const requested = route.value.query.workspace;
+  // Never fall back if the URL names a workspace.
+  const selected = requested
+    ? byName(requested)
+    : (byName(loadLastWorkspace()) ?? byName("default") ?? all[0]);
   useEffect(() => {
-    if (chosen && all.length > 1 && asked !== chosen.name) refine({ workspace: chosen.name }); // so that the address says all
-  }, [chosen?.name, asked, all.length > 1]);
-  return { all, chosen, asked, problem, loaded: value !== null };
+    // Make the URL self-contained.
+    if (selected && all.length > 1 && requested !== selected.name) {
+      updateQuery({ workspace: selected.name });
+    }
+  }, [selected?.name, requested, all.length > 1]);
+  return { all, selected, requested, problem, loaded: value !== null };
 }
 
-function Workspaces({ all, chosen, asked }) {
-  const choose = (event) => {
-    remember(event.target.value);
-    refine({ workspace: event.target.value });
+function WorkspacePicker({ all, selected, requested }) {
+  const onChange = (event) => {
+    saveLastWorkspace(event.target.value);
+    updateQuery({ workspace: event.target.value });
   };
   return html`
     <label class="workspace">
       <i aria-hidden="true"></i>
-      <select id="workspace" aria-label="Workspace" value=${chosen?.name ?? ""} onChange=${choose}>
-        ${!chosen && html`<option value="">${asked}</option>`}
+      <select
+        id="workspace"
+        aria-label="Workspace"
+        value=${selected?.name ?? ""}
+        onChange=${onChange}
+      >
+        ${!selected && html`<option value="">${requested}</option>`}
         ${all.map((w) => html`<option key=${w.id}>${w.name}</option>`)}
       </select>
     </label>
   `;
 }
 
-/** The mesh in a few pixels: a cell for each slot, a line for each node. */
-function Mesh({ mesh }) {
+/** A compact mesh summary, with a row for each node and a cell for each slot. */
+function MeshStatus({ mesh }) {
   if (!mesh) return null;
   const nodes = mesh.nodes.filter((n) => n.role !== "other mesh");
-  const away = nodes.filter((n) => n.state !== "alive");
+  const down = nodes.filter((n) => n.state !== "alive");
   const drained = Object.keys(mesh.drains ?? {});
-  const [word, kind] =
-    lostSince.value !== null
+  const [status, kind] =
+    unreachableSince.value !== null
       ? ["no contact", "bad"]
       : !mesh.quorum
-        ? ["no majority", "bad"]
-        : away.length
-          ? [`${away[0].name} is ${away[0].state}`, "bad"]
+        ? ["no quorum", "bad"]
+        : down.length
+          ? [`${down[0].name} is ${down[0].state}`, "bad"]
           : mesh.paused
             ? ["paused", "wait"]
             : drained.length
@@ -104,28 +118,30 @@ function Mesh({ mesh }) {
       : html`<meter max=${slots} value=${used}></meter>`;
   return html`
     <a
-      class=${lostSince.value === null ? "mesh" : "mesh old"}
+      class=${unreachableSince.value === null ? "mesh" : "mesh old"}
       href=${href("nodes")}
       title=${mesh.standing && `The mesh ${mesh.standing}.`}
     >
-      <span>${count(nodes.length, "node")} · <b class=${kind}>${word}</b></span>
+      <span>${count(nodes.length, "node")} · <b class=${kind}>${status}</b></span>
       ${cells}
       <span>${used} of ${count(slots, "slot")}</span>
     </a>
   `;
 }
 
-/** Other nodes that answer as far as is known, as links to the same view. */
-function Others({ mesh }) {
-  const here = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
+/** Links to the same view on other nodes that were last known to be alive. */
+function OtherNodes({ mesh }) {
+  const onLoopback = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
   const others = (mesh?.nodes ?? [])
-    .filter((n) => !n.self && n.http && n.state === "alive" && (here || !n.http.startsWith("127.")))
+    .filter(
+      (n) => !n.self && n.http && n.state === "alive" && (onLoopback || !n.http.startsWith("127.")),
+    )
     .slice(0, 5);
   return (
     others.length > 0 &&
     html`
       <span>
-        Ask another node:${" "}
+        Try another node:${" "}
         ${others.map(
           (n) => html`<a href=${`${location.protocol}//${n.http}/${location.hash}`}>${n.name}</a> `,
         )}
@@ -134,67 +150,69 @@ function Others({ mesh }) {
   );
 }
 
-/** Ends the pause of a workspace. */
-function Resume({ workspace }) {
+/** Resumes a paused workspace. */
+function ResumeButton({ workspace }) {
   const [problem, setProblem] = useState("");
   const resume = () =>
-    insist("/api/resume_workspace", { workspaceId: workspace.id }).then(
+    postIdempotent("/api/resume_workspace", { workspaceId: workspace.id }).then(
       () => live("/topics/workspaces").refresh(),
-      (error) => setProblem(sentence(error)),
+      (error) => setProblem(errorMessage(error)),
     );
-  const lack = useLack("operate");
+  const denied = useDeniedReason("operate");
   return html`
-    <button disabled=${lack !== ""} title=${lack} onClick=${resume}>Resume</button> ${problem}
+    <button disabled=${denied !== ""} title=${denied} onClick=${resume}>Resume</button> ${problem}
   `;
 }
 
-/** The one bar that says that what is shown may not be true, or not what people expect. */
-function Doubt({ mesh, workspace }) {
-  if (lostSince.value !== null) {
+/** The banner that warns when the data may be stale, or the mesh is in an unexpected state. */
+function StatusBanner({ mesh, workspace }) {
+  if (unreachableSince.value !== null) {
     return html`
       <p id="notice" class="bad" role="status">
-        This node does not answer. You see what was known at ${clock(lostSince.value)}.${" "}
-        <${Others} mesh=${mesh} />
+        This node is not responding. Showing data as of ${timestamp(unreachableSince.value)}.${" "}
+        <${OtherNodes} mesh=${mesh} />
       </p>
     `;
   }
   if (mesh && !mesh.quorum) {
     const age =
       staleFor.value === null
-        ? "may be old"
+        ? "The data shown may be stale"
         : staleFor.value < 0
-          ? "is nothing, as this node has never heard from a leader"
-          : `is ${duration(staleFor.value)} old`;
+          ? "There is no data to show, because this node has never reached a leader"
+          : `The data shown is ${duration(staleFor.value)} old`;
     return html`
       <p id="notice" role="status">
-        No majority of the voting nodes can be reached, so nothing can be started. What is shown${" "}
-        ${age}. <${Others} mesh=${mesh} />
+        A majority of the voting nodes is unreachable, so nothing can be started. ${age}.${" "}
+        <${OtherNodes} mesh=${mesh} />
       </p>
     `;
   }
   if (mesh?.paused) {
     return html`
       <p id="notice" role="status">
-        This mesh was recovered or restored. Nothing starts until somebody calls${" "}
+        This mesh was recovered or restored. Nothing starts until someone runs${" "}
         <code>coflux resume</code>.
       </p>
     `;
   }
-  const clocks =
+  const clockFault =
     (mesh?.faults ?? []).find((f) => f.kind === "time") ??
     mesh?.faults?.find((f) => f.kind === "clock");
   const paused = workspace?.state === "paused";
-  if (!clocks && !paused) return null;
-  const who = `${workspace?.pausedBy ? ` by ${workspace.pausedBy}` : ""}${workspace?.pausedAt ? ` since ${clock(workspace.pausedAt)}` : ""}`;
+  if (!clockFault && !paused) return null;
+  const pauseDetails =
+    (workspace?.pausedBy ? ` by ${workspace.pausedBy}` : "") +
+    (workspace?.pausedAt ? ` since ${timestamp(workspace.pausedAt)}` : "");
   return html`
     <p id="notice" role="status">
-      ${clocks && html`<span>Times may be wrong: ${clocks.text}. </span>`}
+      ${clockFault && html`<span>Times may be wrong: ${clockFault.text}. </span>`}
       ${
         paused &&
         html`
           <span>
-            The workspace ${workspace.name} is paused${who}. Nothing new starts, not even what is
-            due. <${Resume} workspace=${workspace} />
+            The workspace ${workspace.name} is paused${pauseDetails}. No new work starts, including
+            scheduled runs. <${ResumeButton} workspace=${workspace} />
           </span>
         `
       }
@@ -202,36 +220,36 @@ function Doubt({ mesh, workspace }) {
   `;
 }
 
-/** The frame with a page in it. pages is the table of views; entry is the current one. */
-export function Frame({ pages, entry, children }) {
-  const { all, chosen, asked, problem, loaded } = useWorkspace();
+/** Renders the layout around a view. pages is the route table, and entry is the current route. */
+export function Layout({ pages, entry, children }) {
+  const { all, selected, requested, problem, loaded } = useWorkspace();
   const mesh = useLive("/api/nodes", 2000).value;
-  const about = useLive("/api/discover", 60_000).value;
+  const discovery = useLive("/api/discover", 60_000).value;
   const questions = Object.keys(
-    useLive(chosen && topic("workspaces", chosen.id, "inputs"), 3000).value ?? {},
+    useLive(selected && topic("workspaces", selected.id, "inputs"), 3000).value ?? {},
   ).length;
   useEffect(() => {
     if (mesh?.quorum) staleFor.value = null;
   }, [mesh?.quorum]);
-  const { parts } = place.value;
+  const { parts } = route.value;
   useEffect(() => {
-    document.title = `${questions ? `(${questions}) ` : ""}${entry.title ?? (heading.value || parts[0])} · Coflux`;
-  }, [questions, entry, parts[0], heading.value]);
-  const current = entry.under ?? entry.name;
+    document.title = `${questions ? `(${questions}) ` : ""}${entry.title ?? (pageTitle.value || parts[0])} · Coflux`;
+  }, [questions, entry, parts[0], pageTitle.value]);
+  const current = entry.parent ?? entry.name;
   const empty =
     problem ||
     (all.length > 0
-      ? `There is no workspace ${asked}, or you may not see it. Choose another one.`
+      ? `The workspace ${requested} does not exist, or you do not have access to it. Choose another one.`
       : loaded
         ? "There is no workspace yet: the mesh has not been created, or no node has joined it."
         : "");
   return html`
-    <aside class="rail">
-      <${Workspaces} all=${all} chosen=${chosen} asked=${asked} />
+    <aside class="sidebar">
+      <${WorkspacePicker} all=${all} selected=${selected} requested=${requested} />
       <${SearchButton} />
       <nav aria-label="Views">
         ${pages
-          .filter((p) => p.title && !p.under)
+          .filter((p) => p.title && !p.parent)
           .map(
             (p) => html`
               <a
@@ -246,19 +264,21 @@ export function Frame({ pages, entry, children }) {
           )}
       </nav>
       <div class="foot">
-        <a class="link" href="docs/" title=${about && `Version ${about.node}`}>Documentation</a>
-        <${Leave} who=${about?.who} />
+        <a class="link" href="docs/" title=${discovery && `Version ${discovery.node}`}>
+          Documentation
+        </a>
+        <${LogoutButton} who=${discovery?.who} />
       </div>
-      <${Mesh} mesh=${mesh} />
+      <${MeshStatus} mesh=${mesh} />
     </aside>
     <div class="view">
-      <${Doubt} mesh=${mesh} workspace=${chosen} />
-      <main id="main" key=${chosen?.id}>
-        ${chosen ? children(chosen.id) : html`<p class="page problem">${empty}</p>`}
+      <${StatusBanner} mesh=${mesh} workspace=${selected} />
+      <main id="main" key=${selected?.id}>
+        ${selected ? children(selected.id) : html`<p class="page problem">${empty}</p>`}
       </main>
     </div>
-    <${Soon} />
-    <${Search} workspace=${chosen?.id} pages=${pages} />
-    <${Keys} />
+    <${Toasts} />
+    <${Search} workspace=${selected?.id} pages=${pages} />
+    <${ShortcutsDialog} />
   `;
 }

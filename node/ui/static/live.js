@@ -1,90 +1,97 @@
-// Documents that stay up to date while a component shows them. All components that ask for the same path share one.
+// Documents that are polled while a component displays them. Components that request the same path
+// share one document.
 
-import { parse, read, sentence } from "./api.js";
+import { errorMessage, getText, parse } from "./api.js";
 import { signal, useEffect } from "./view.js";
 
-const KEPT = 50; // documents that no component shows, so that a view which is opened again is there at once
-const UNSEEN = 15_000; // how often a tab out of sight reads: its title has the number of questions
+const CACHE_SIZE = 50; // unused documents stay cached, so that a reopened view renders immediately
+// Hidden tabs keep polling, because the title shows the number of questions.
+const HIDDEN_POLL_INTERVAL = 15_000;
 const documents = new Map(); // by path
 
-class Live {
-  value = signal(null); // the document; null until it is there
-  problem = signal(""); // why the latest reading failed, for people
+class LiveDocument {
+  value = signal(null); // null until loaded
+  problem = signal(""); // user-facing message if the last fetch failed
   #text = "";
-  #periods = [];
+  #intervals = [];
   #timer = null;
-  #reading = false;
+  #fetching = false;
 
   constructor(path) {
     this.path = path;
   }
 
-  /** Reads every so many milliseconds until the returned function is called. */
-  hold(every) {
-    documents.set(this.path, this); // it may have been dropped, when a page begins to show more than KEPT at once
-    this.#periods.push(every);
-    if (this.#periods.length === 1 || every < this.#period()) this.refresh();
+  /** Polls every interval milliseconds until the returned function is called. */
+  subscribe(interval) {
+    // It may have been evicted if a view mounted more than CACHE_SIZE documents together.
+    documents.set(this.path, this);
+    this.#intervals.push(interval);
+    if (this.#intervals.length === 1 || interval < this.#interval()) this.refresh();
     return () => {
-      this.#periods.splice(this.#periods.indexOf(every), 1);
-      if (!this.held) clearTimeout(this.#timer);
+      this.#intervals.splice(this.#intervals.indexOf(interval), 1);
+      if (!this.subscribed) clearTimeout(this.#timer);
     };
   }
 
-  get held() {
-    return this.#periods.length > 0;
+  get subscribed() {
+    return this.#intervals.length > 0;
   }
 
-  #period() {
-    return Math.min(...this.#periods);
+  #interval() {
+    return Math.min(...this.#intervals);
   }
 
-  /** Reads now. */
+  /** Fetches the document immediately. */
   async refresh() {
     clearTimeout(this.#timer);
-    if (this.#reading) return;
-    this.#reading = true;
+    if (this.#fetching) return;
+    this.#fetching = true;
     try {
-      const text = await read(this.path);
-      if (text !== this.#text) this.value.value = parse(text); // what has not changed is not drawn again
+      const text = await getText(this.path);
+      // Skip rendering if nothing changed.
+      if (text !== this.#text) this.value.value = parse(text);
       this.#text = text;
       this.problem.value = "";
     } catch (error) {
-      this.problem.value = sentence(error);
+      this.problem.value = errorMessage(error);
     }
-    this.#reading = false;
-    if (this.held) {
+    this.#fetching = false;
+    if (this.subscribed) {
       this.#timer = setTimeout(
         () => this.refresh(),
-        document.hidden ? Math.max(UNSEEN, this.#period()) : this.#period(),
+        document.hidden ? Math.max(HIDDEN_POLL_INTERVAL, this.#interval()) : this.#interval(),
       );
     }
   }
 }
 
 addEventListener("visibilitychange", () => {
-  if (!document.hidden) for (const d of documents.values()) if (d.held) d.refresh();
+  if (!document.hidden) for (const d of documents.values()) if (d.subscribed) d.refresh();
 });
 
-/** The live document of a path. */
+/** Returns the shared document for a path. */
 export function live(path) {
-  let found = documents.get(path);
-  if (!found) {
+  let doc = documents.get(path);
+  if (!doc) {
     for (const [old, d] of documents) {
-      if (documents.size < KEPT) break;
-      if (!d.held) documents.delete(old);
+      if (documents.size < CACHE_SIZE) break;
+      if (!d.subscribed) documents.delete(old);
     }
-    documents.set(path, (found = new Live(path)));
+    documents.set(path, (doc = new LiveDocument(path)));
   }
-  return found;
+  return doc;
 }
 
-/** The document of a path in a component, read every so many milliseconds: { value, problem, refresh }. An empty path reads nothing. */
-export function useLive(path, every = 2000) {
-  const found = path ? live(path) : null;
-  useEffect(() => found?.hold(every), [path, every]);
+/**
+ * Polls a path every interval milliseconds and returns { value, problem, refresh }. An empty path
+ * fetches nothing.
+ */
+export function useLive(path, interval = 2000) {
+  const doc = path ? live(path) : null;
+  useEffect(() => doc?.subscribe(interval), [path, interval]);
   return {
-    value: found?.value.value ?? null,
-    problem: found?.problem.value ?? "",
-    refresh: () => found?.refresh(),
+    value: doc?.value.value ?? null,
+    problem: doc?.problem.value ?? "",
+    refresh: () => doc?.refresh(),
   };
 }

@@ -1,7 +1,9 @@
-// Numbers and dates as people in different countries type them. What has two meanings is refused
-// with both, whatever the browser's language: that is often not the language of the person.
+// Parses numbers and dates in the formats of different locales. Ambiguous input is rejected with
+// both interpretations, regardless of the browser's locale, which often differs from the user's.
 
-/** For each decimal separator, a number whose groups of three digits have one other separator. */
+/**
+ * One pattern per decimal separator. All groups of three digits must use the same group separator.
+ */
 const NUMBERS = [
   [".", ",", String.raw`|[1-9]\d?(?:,\d\d)+,\d{3}`],
   [",", ".", ""],
@@ -13,7 +15,7 @@ const NUMBERS = [
 );
 
 /** Replaces full-width digits and typographic signs. */
-const plain = (text) =>
+const normalize = (text) =>
   text
     .trim()
     .replace(/[！-～]/g, (sign) => sign.normalize("NFKC"))
@@ -21,38 +23,49 @@ const plain = (text) =>
     .replaceAll("’", "'")
     .replace(/\s/g, " ");
 
-/** Returns the JSON of a typed number, with all its digits. It throws a sentence if there is not exactly one. */
-export function readNumber(text, whole) {
-  const typed = plain(text);
-  const readings = new Set(
-    NUMBERS.map((pattern) => typed.match(pattern)?.groups)
+/**
+ * Returns a number as JSON, keeping all its digits. Throws a user-facing error if the input is
+ * invalid or ambiguous.
+ */
+export function parseNumber(text, integer) {
+  const input = normalize(text);
+  const candidates = new Set(
+    NUMBERS.map((pattern) => input.match(pattern)?.groups)
       .filter((parts) => parts?.whole || parts?.fraction)
       .filter((parts) => !(parts.exponent && /\D/.test(parts.whole)))
       .map(
         (parts) =>
-          `${parts.sign.replace("+", "")}${parts.whole.replace(/\D/g, "").replace(/^0+/, "") || "0"}${parts.fraction ? `.${parts.fraction}` : ""}${parts.exponent ?? ""}`,
+          parts.sign.replace("+", "") +
+          (parts.whole.replace(/\D/g, "").replace(/^0+/, "") || "0") +
+          (parts.fraction ? `.${parts.fraction}` : "") +
+          (parts.exponent ?? ""),
       ),
   );
-  const [number, other] = readings;
+  const [number, other] = candidates;
   if (number === undefined) {
     throw new Error(
-      `"${text}" is not a number. Write it like ${whole ? "1234" : "1234.5 or 1234,5"}, without a unit.`,
+      `"${text}" is not a number. Write it like ${integer ? "1234" : "1234.5 or 1234,5"}, without a unit.`,
     );
   }
   if (other !== undefined) {
-    const decimal = typed.endsWith("0") ? typed.replace(/[.,]?0{1,3}$/, "") : `${typed}0`;
+    const decimal = input.endsWith("0") ? input.replace(/[.,]?0{1,3}$/, "") : `${input}0`;
     throw new Error(
-      `"${typed}" can be read in two ways. Write ${typed.replace(/[.,]/, "")}${whole && /[.,]/.test(decimal) ? "" : ` or ${decimal}`}.`,
+      `"${input}" is ambiguous. Write ${input.replace(/[.,]/, "")}${integer && /[.,]/.test(decimal) ? "" : ` or ${decimal}`}.`,
     );
   }
-  if (whole && !/^-?\d+(\.0+)?$/.test(number)) throw new Error(`"${text}" is not a whole number.`);
-  return whole ? number.replace(/\.0+$/, "") : number;
+  if (integer && !/^-?\d+(\.0+)?$/.test(number)) {
+    throw new Error(`"${text}" is not a whole number.`);
+  }
+  return integer ? number.replace(/\.0+$/, "") : number;
 }
 
-/** Returns a typed date as 2026-12-31. It throws a sentence if there is not exactly one. */
-export function readDate(text) {
+/**
+ * Returns a date in the form 2026-12-31. Throws a user-facing error if the input is invalid or
+ * ambiguous.
+ */
+export function parseDate(text) {
   const [, first, separator, second, third] =
-    plain(text).match(/^(\d{4}|\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d?)\.?$/) ?? [];
+    normalize(text).match(/^(\d{4}|\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d?)\.?$/) ?? [];
   const orders =
     first?.length === 4
       ? [[first, second, third]]
@@ -70,11 +83,11 @@ export function readDate(text) {
   if (day === undefined) {
     throw new Error(`"${text}" is not a date. Write it like 2026-12-31 or 31.12.2026.`);
   }
+  // With dots, the day comes first.
   if (other !== undefined && separator !== ".") {
-    // with dots, the day comes first
-    const named = (one) =>
-      `${one} for ${new Date(one).toLocaleDateString("en-GB", { day: "numeric", month: "long", timeZone: "UTC" })}`;
-    throw new Error(`"${text}" can be read in two ways. Write ${named(day)}, or ${named(other)}.`);
+    const describe = (date) =>
+      `${date} for ${new Date(date).toLocaleDateString("en-GB", { day: "numeric", month: "long", timeZone: "UTC" })}`;
+    throw new Error(`"${text}" is ambiguous. Write ${describe(day)}, or ${describe(other)}.`);
   }
   return day;
 }

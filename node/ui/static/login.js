@@ -1,29 +1,32 @@
-// The form that asks for a token where the mesh needs one.
+// The login form, shown when the mesh requires a token.
 
-import { at, get, post, rootPath, sentence } from "./api.js";
+import { errorMessage, get, nodeURL, post, rootPath } from "./api.js";
 import { html, useEffect, useRef, useState } from "./view.js";
 
-const RETURN = "coflux-return";
+const RETURN_URL_KEY = "coflux-return";
 
-const leaving = new BroadcastChannel("coflux-logout");
-leaving.onmessage = () => location.reload();
+const logoutChannel = new BroadcastChannel("coflux-logout");
+logoutChannel.onmessage = () => location.reload();
 
-/** Logs out, and clears all tabs: the next person at this browser must find nothing in them. */
+/** Logs out and reloads all tabs, so that the browser's next user sees no data in them. */
 export async function logOut() {
   await post("/api/logout", {});
-  leaving.postMessage("");
+  logoutChannel.postMessage("");
   location.reload();
 }
 
-/** A provider sends the browser back to the root of the page. This leads on to the desk if the login began there, and tells whether it does. */
+/**
+ * Redirects to the desk if the login started there, and returns whether it did. Identity providers
+ * always redirect to the root of the web UI.
+ */
 export function returnToDesk() {
-  const to = sessionStorage.getItem(RETURN);
-  sessionStorage.removeItem(RETURN);
-  if (to) location.replace(to);
-  return Boolean(to);
+  const url = sessionStorage.getItem(RETURN_URL_KEY);
+  sessionStorage.removeItem(RETURN_URL_KEY);
+  if (url) location.replace(url);
+  return Boolean(url);
 }
 
-/** The form; done is called when the node has taken a token. At the desk, it has plainer words. */
+/** The login form. done is called once the node accepts a token. The desk uses simpler wording. */
 export function Login({ done, desk }) {
   const token = useRef(null);
   const [problem, setProblem] = useState("");
@@ -31,9 +34,9 @@ export function Login({ done, desk }) {
   useEffect(() => {
     document.title = "Log in · Coflux";
     token.current.focus();
-    get("/api/logins").then(setProviders, () => {}); // a token is always possible
+    get("/api/logins").then(setProviders, () => {}); // token login still works
   }, []);
-  const send = async (event) => {
+  const onSubmit = async (event) => {
     event.preventDefault();
     setProblem("");
     try {
@@ -42,20 +45,20 @@ export function Login({ done, desk }) {
     } catch (error) {
       setProblem(
         desk && error.status === 401
-          ? "This key does not work. It may have expired, or it was not copied as a whole."
-          : sentence(error),
+          ? "This key does not work. It may have expired, or it was not copied completely."
+          : errorMessage(error),
       );
     }
   };
-  const ask = (provider) => {
-    if (desk) sessionStorage.setItem(RETURN, location.href);
+  const logInWith = (provider) => {
+    if (desk) sessionStorage.setItem(RETURN_URL_KEY, location.href);
     location.assign(
-      at(`/login/start?${new URLSearchParams({ issuer: provider.id, at: rootPath() })}`),
+      nodeURL(`/login/start?${new URLSearchParams({ issuer: provider.id, at: rootPath() })}`),
     );
   };
   return html`
     <main class="login">
-      <form class="card" onSubmit=${send}>
+      <form class="card" onSubmit=${onSubmit}>
         <h1>Log in to Coflux</h1>
         <label for="token">${desk ? "Your key" : "Token"}</label>
         <input id="token" ref=${token} type="password" autocomplete="current-password" required />
@@ -63,7 +66,9 @@ export function Login({ done, desk }) {
         <button class="primary">Log in</button>
         ${providers.map(
           (p) => html`
-            <button key=${p.id} type="button" onClick=${() => ask(p)}>Log in with ${p.name}</button>
+            <button key=${p.id} type="button" onClick=${() => logInWith(p)}>
+              Log in with ${p.name}
+            </button>
           `,
         )}
         ${
@@ -71,12 +76,12 @@ export function Login({ done, desk }) {
             ? html`
               <p class="quiet">
                 It begins with cflx_. If you were sent a link instead, open that link again.
-                Otherwise, ask the person who gave you the address.
+                Otherwise, ask the person who shared this page.
               </p>
             `
             : html`
               <p class="quiet">
-                An administrator of the mesh makes one: <code>coflux tokens create</code>. The
+                A mesh administrator can create one with <code>coflux tokens create</code>. The
                 first one comes from <code>coflux-node admin-token</code> on a node.
               </p>
               <p><a href="do/">Only here to fill in a form? Go to the desk</a></p>
@@ -87,8 +92,8 @@ export function Login({ done, desk }) {
   `;
 }
 
-/** The way out; nothing for people who needed no token. */
-export function Leave({ who }) {
+/** The logout button. Hidden for anonymous users. */
+export function LogoutButton({ who }) {
   if (!who || who === "anonymous") return null;
   return html`<button class="link" title=${who} onClick=${logOut}>Log out</button>`;
 }

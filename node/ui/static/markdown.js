@@ -1,43 +1,45 @@
-// Markdown as elements. A library reads it; nothing is ever parsed as HTML, which is shown as it is written.
+// Renders Markdown tokens as elements. HTML is never parsed; it is displayed as text.
 
 import { html, useEffect, useState } from "./view.js";
 
-/** A text with Markdown. The library is loaded when the first one is shown; until then, the text is shown as it is. */
+/** Renders Markdown. The lexer is loaded on first use; until then, the source text is shown. */
 export function Markdown({ text }) {
   const [lexer, setLexer] = useState(null);
   useEffect(() => {
     import("./vendor/marked.js").then(
       (m) => setLexer(() => m.lexer),
       () => {
-        /* the text stays as it is */
+        /* keep showing the source text */
       },
     );
   }, []);
-  return html`<div class="markdown">${lexer ? all(lexer(text)) : text}</div>`;
+  return html`<div class="markdown">${lexer ? renderTokens(lexer(text)) : text}</div>`;
 }
 
-const all = (tokens) => tokens.map(element);
+const renderTokens = (tokens) => tokens.map(renderToken);
 
-/** Entities that the library writes into texts, because others make HTML of them. */
+/** HTML entities that the lexer inserts into text tokens. */
 const ENTITIES = { "&amp;": "&", "&lt;": "<", "&gt;": ">", "&quot;": '"', "&#39;": "'" };
-const plain = (text) => text.replace(/&(amp|lt|gt|quot|#39);/g, (entity) => ENTITIES[entity]);
+const unescapeEntities = (text) =>
+  text.replace(/&(amp|lt|gt|quot|#39);/g, (entity) => ENTITIES[entity]);
 
-function element(token) {
-  const inside = () => (token.tokens ? all(token.tokens) : plain(token.text ?? token.raw));
+function renderToken(token) {
+  const children = () =>
+    token.tokens ? renderTokens(token.tokens) : unescapeEntities(token.text ?? token.raw);
   switch (token.type) {
     case "space":
     case "def":
       return null;
     case "paragraph":
-      return html`<p>${inside()}</p>`;
+      return html`<p>${children()}</p>`;
     case "heading":
-      return html`<h3>${inside()}</h3>`;
+      return html`<h3>${children()}</h3>`;
     case "strong":
-      return html`<b>${inside()}</b>`;
+      return html`<b>${children()}</b>`;
     case "em":
-      return html`<em>${inside()}</em>`;
+      return html`<em>${children()}</em>`;
     case "del":
-      return html`<s>${inside()}</s>`;
+      return html`<s>${children()}</s>`;
     case "codespan":
       return html`<code>${token.text}</code>`;
     case "code":
@@ -47,31 +49,33 @@ function element(token) {
     case "hr":
       return html`<hr />`;
     case "blockquote":
-      return html`<blockquote>${inside()}</blockquote>`;
+      return html`<blockquote>${children()}</blockquote>`;
     case "list":
       return html`
         <${token.ordered ? "ol" : "ul"}>
-          ${token.items.map((item) => html`<li>${all(item.tokens)}</li>`)}
+          ${token.items.map((item) => html`<li>${renderTokens(item.tokens)}</li>`)}
         <//>
       `;
     case "link":
       return /^(https?:|mailto:|#|\/)/.test(token.href)
-        ? html`<a href=${token.href} target="_blank" rel="noreferrer">${inside()}</a>`
+        ? html`<a href=${token.href} target="_blank" rel="noreferrer">${children()}</a>`
         : token.raw;
     case "table":
       return html`
         <table>
-          <thead><tr>${token.header.map((c) => html`<th>${all(c.tokens)}</th>`)}</tr></thead>
+          <thead>
+            <tr>${token.header.map((c) => html`<th>${renderTokens(c.tokens)}</th>`)}</tr>
+          </thead>
           <tbody>
             ${token.rows.map(
-              (row) => html`<tr>${row.map((c) => html`<td>${all(c.tokens)}</td>`)}</tr>`,
+              (row) => html`<tr>${row.map((c) => html`<td>${renderTokens(c.tokens)}</td>`)}</tr>`,
             )}
           </tbody>
         </table>
       `;
     case "text":
     case "escape":
-      return inside();
+      return children();
   }
   return token.raw; // HTML, images
 }

@@ -1,13 +1,13 @@
-// What the token of this person allows.
+// Role checks for the current user's token.
 
 import { useLive } from "./live.js";
 
 const ROLES = ["read", "submit", "worker", "operate", "admin"];
 
-/** Why a person may not do what needs a role, as a sentence; "" if nothing speaks against it. */
-export function useLack(need) {
+/** Returns a message if the user lacks the required role, or "" otherwise. */
+export function useDeniedReason(required) {
   const { role, who } = useLive("/api/discover", 60_000).value ?? {};
-  return !role || ROLES.indexOf(role) >= ROLES.indexOf(need)
+  return !role || ROLES.indexOf(role) >= ROLES.indexOf(required)
     ? ""
-    : `This needs the role ${need}, and ${who} has the role ${role}.`;
+    : `This requires the role ${required}, but ${who} has the role ${role}.`;
 }

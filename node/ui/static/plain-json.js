@@ -1,32 +1,35 @@
-// Recorded values as plain JSON, for what can be typed.
+// Converts recorded values to plain JSON, to prefill form fields.
 
-class Unwritable extends Error {}
+class NotJSONError extends Error {}
 
-/** The value of a document as plain JSON data; undefined if it has parts that JSON cannot say, or is too long. */
+/**
+ * Returns a recorded value as plain JSON data, or undefined if it is a blob or JSON cannot
+ * represent it.
+ */
 export function plainJSON(value) {
   try {
-    return value.type === "blob" ? undefined : plain(value.data);
+    return value.type === "blob" ? undefined : toPlain(value.data);
   } catch (error) {
-    if (error instanceof Unwritable) return undefined;
+    if (error instanceof NotJSONError) return undefined;
     throw error;
   }
 }
 
-function plain(data) {
-  if (Array.isArray(data)) return data.map(plain);
+function toPlain(data) {
+  if (Array.isArray(data)) return data.map(toPlain);
   if (data === null || typeof data !== "object" || !("type" in data)) return data;
   switch (data.type) {
     case "dict": {
       const object = {};
       for (let i = 0; i + 1 < data.items.length; i += 2) {
-        if (typeof data.items[i] !== "string") throw new Unwritable();
-        object[data.items[i]] = plain(data.items[i + 1]);
+        if (typeof data.items[i] !== "string") throw new NotJSONError();
+        object[data.items[i]] = toPlain(data.items[i + 1]);
       }
       return object;
     }
     case "tuple":
     case "set":
-      return data.items.map(plain);
+      return data.items.map(toPlain);
     case "datetime":
     case "date":
     case "time":
@@ -35,5 +38,5 @@ function plain(data) {
     case "duration":
       return data.value;
   }
-  throw new Unwritable(); // a default, a reference
+  throw new NotJSONError(); // a default or a reference
 }

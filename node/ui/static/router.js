@@ -1,40 +1,40 @@
-// Where the page is. Each view has an address, #/NAME/PART/...?KEY=VALUE, so that it can be sent to a colleague.
+// Hash-based routing. Each view has a shareable URL: #/NAME/PART/...?KEY=VALUE.
 
 import { signal } from "./view.js";
 
-function read() {
+function parseHash() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   const [name, ...rest] = path.split("/");
   let parts = [];
   try {
     parts = rest.map(decodeURIComponent);
   } catch {
-    /* a mangled address shows the list */
+    /* a malformed URL shows the list */
   }
   return { name, parts, query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** The current address: { name, parts, query }. */
-export const place = signal(read());
+/** The current route: { name, parts, query }. */
+export const route = signal(parseHash());
 addEventListener("hashchange", () => {
-  place.value = read();
+  route.value = parseHash();
 });
 
-/** What a view calls itself in the title of the browser's tab, if it has no fixed title. */
-export const heading = signal("");
+/** The tab title of views that have no fixed title. */
+export const pageTitle = signal("");
 
-/** The address of a view in the current workspace. Keys of the query without a value are left out. */
+/** Returns the URL of a view in the current workspace. Empty query values are omitted. */
 export function href(name, parts = [], query = {}) {
-  const all = Object.entries({ workspace: place.value.query.workspace, ...query }).filter(
+  const params = Object.entries({ workspace: route.value.query.workspace, ...query }).filter(
     ([, v]) => v !== undefined && v !== null && v !== "",
   );
   const path = [name, ...parts.map(encodeURIComponent)].join("/");
-  return `#/${path}${all.length ? `?${new URLSearchParams(all)}` : ""}`;
+  return `#/${path}${params.length ? `?${new URLSearchParams(params)}` : ""}`;
 }
 
-/** Changes the query of the current view, as a filter does, without a step in the browser's history. */
-export function refine(changes) {
-  const { name, parts, query } = place.value;
+/** Updates the current view's query without adding a history entry. */
+export function updateQuery(changes) {
+  const { name, parts, query } = route.value;
   history.replaceState(null, "", href(name || "runs", parts, { ...query, ...changes }));
-  place.value = read();
+  route.value = parseHash();
 }

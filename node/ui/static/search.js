@@ -1,29 +1,31 @@
-// Search, which Ctrl-K, ⌘K or / opens: pages, workflows, runs, nodes, and what can be done with the run in view.
+// The search dialog (Ctrl-K, ⌘K or /): pages, workflows, runs, nodes, and actions on the current
+// run.
 
 import { topic } from "./api.js";
 import { now } from "./connection.js";
-import { useLive } from "./live.js";
-import { href, place } from "./router.js";
 import { ago, count } from "./format.js";
+import { useLive } from "./live.js";
+import { href } from "./router.js";
 import { html, signal, useEffect, useRef, useState } from "./view.js";
 
 const open = signal(false);
-const SHOWN = 12;
-const RUN = /^(R[0-9A-Za-z]{3,})(?::\d+){0,2}$/; // the id of a step or an execution leads to its run
+const MAX_RESULTS = 12;
+const RUN_ID = /^(R[0-9A-Za-z]{3,})(?::\d+){0,2}$/; // step and execution IDs resolve to their run
 
 /**
- * Sorts entries by how well a text finds them, and leaves out the others. Each word of the text has to be in the entry's name or among
- * its other words. The beginning of the name counts most, then the beginning of a word.
+ * Returns the entries that match text, best match first. Every word must occur in the entry's name
+ * or keywords. A match at the start of the name ranks highest, followed by one at the start of a
+ * word.
  */
-export function find(entries, text) {
+export function rank(entries, text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  const score = ({ name, more = "" }) => {
+  const score = ({ name, keywords = "" }) => {
     let sum = 0;
     for (const word of words) {
-      const at = name.toLowerCase().indexOf(word);
-      if (at === 0) sum += 4;
-      else if (at > 0) sum += /[\p{L}\p{N}]/u.test(name[at - 1]) ? 2 : 3;
-      else if (more.toLowerCase().includes(word)) sum += 1;
+      const index = name.toLowerCase().indexOf(word);
+      if (index === 0) sum += 4;
+      else if (index > 0) sum += /[\p{L}\p{N}]/u.test(name[index - 1]) ? 2 : 3;
+      else if (keywords.toLowerCase().includes(word)) sum += 1;
       else return 0;
     }
     return sum || 1;
@@ -35,7 +37,7 @@ export function find(entries, text) {
     .map(({ entry }) => entry);
 }
 
-/** The button in the rail. */
+/** The search button in the sidebar. */
 export function SearchButton() {
   return html`
     <button
@@ -50,16 +52,16 @@ export function SearchButton() {
   `;
 }
 
-/** The dialog. pages is the table of views. */
+/** Handles the shortcuts and renders the dialog. pages is the route table. */
 export function Search({ workspace, pages }) {
   useEffect(() => {
-    const press = (event) => {
-      const hot =
+    const onKeyDown = (event) => {
+      const shortcut =
         event.key.toLowerCase() === "k" &&
         (event.ctrlKey || event.metaKey) &&
         !event.shiftKey &&
         !event.altKey;
-      // Where a list has a filter, / goes there.
+      // On views with a filter, "/" focuses the filter instead.
       const slash =
         event.key === "/" &&
         !event.ctrlKey &&
@@ -67,72 +69,78 @@ export function Search({ workspace, pages }) {
         !event.altKey &&
         !event.target.closest("input, textarea, select") &&
         !document.querySelector("#filter, #log-filter");
-      if (!hot && !slash) return;
+      if (!shortcut && !slash) return;
       event.preventDefault();
-      open.value = hot ? !open.value : true;
+      open.value = shortcut ? !open.value : true;
     };
-    addEventListener("keydown", press);
-    return () => removeEventListener("keydown", press);
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
   }, []);
-  return open.value && workspace ? html`<${Finder} workspace=${workspace} pages=${pages} />` : null;
+  return open.value && workspace
+    ? html`<${SearchDialog} workspace=${workspace} pages=${pages} />`
+    : null;
 }
 
-/** All that can be found: { kind, name, more, note, to } or, in place of an address, act. */
+/**
+ * Returns all searchable entries: { kind, name, keywords, note }, with either to (a URL) or action.
+ */
 function useEntries(workspace, pages, text) {
-  const flows = Object.values(
+  const workflows = Object.values(
     useLive(topic("workspaces", workspace, "workflows"), 20_000).value ?? {},
   );
   const search = text.length > 1 ? text : "";
   const runs =
     useLive(
-      `/api/runs?${new URLSearchParams({ workspaceId: workspace, limit: search ? SHOWN : 100, ...(search && { search }) })}`,
+      `/api/runs?${new URLSearchParams({ workspaceId: workspace, limit: search ? MAX_RESULTS : 100, ...(search && { search }) })}`,
       5000,
     ).value?.runs ?? [];
   const nodes = useLive("/api/nodes", 2000).value?.nodes ?? [];
-  const id = text.match(RUN)?.[1];
+  const id = text.match(RUN_ID)?.[1];
   const known = runs.some((r) => r.runId === id);
+  // Also finds archived runs.
   const older = useLive(
     id && !known ? topic("workspaces", workspace, "runs", id, "steps", "1") : "",
     60_000,
-  ).value; // also an archived one
+  ).value;
+  // The actions that the current view offers.
   const actions = [
     ...document.querySelectorAll(".actions button:not(:disabled), .actions a, .tabs button"),
-  ]; // what the page itself offers now
+  ];
   return [
     ...(older ? [{ kind: "Run", name: id, note: older.target, to: href("run", [id]) }] : []),
     ...pages
-      .filter((p) => p.title ?? p.about)
-      .map((p) => ({ kind: "Page", name: p.title ?? p.about, to: href(p.name) })),
+      .filter((p) => p.title ?? p.description)
+      .map((p) => ({ kind: "Page", name: p.title ?? p.description, to: href(p.name) })),
     ...actions.map((element) => ({
       kind: "This run",
       name: element.textContent.trim(),
-      more: "run action",
-      act: () => element.click(),
+      keywords: "run action",
+      action: () => element.click(),
     })),
-    ...flows.map((f) => ({
+    ...workflows.map((f) => ({
       kind: "Workflow",
       name: f.target,
-      more: `${f.module} run start ${f.description ?? ""}`,
+      keywords: `${f.module} run start ${f.description ?? ""}`,
       note: f.module,
       to: href("workflows", [f.module, f.target]),
     })),
     ...nodes.map((n) => ({
       kind: "Node",
       name: n.name,
-      more: `node ${n.http ?? ""}`,
+      keywords: `node ${n.http ?? ""}`,
       note: `${n.state} · ${count(n.slots ?? 0, "slot")}`,
       to: href("nodes"),
     })),
     ...["failed", "running", "waiting"].map((state) => ({
       kind: "Page",
-      name: `Runs that ${{ failed: "have failed", running: "are running", waiting: "wait for you" }[state]}`,
-      more: state,
+      name: `Runs that ${{ failed: "failed", running: "are running", waiting: "are waiting for you" }[state]}`,
+      keywords: state,
       to: href("runs", [], { q: state }),
     })),
     ...runs.map((r) => ({
       kind: "Run",
       name: r.runId,
-      more: `${r.target} ${r.arguments ?? ""} ${r.status} ${search}`,
+      keywords: `${r.target} ${r.arguments ?? ""} ${r.status} ${search}`,
       state: r.status,
       note: `${r.target}(${r.arguments ?? ""}) · ${ago(now.peek() - r.createdAt)}`,
       to: href("run", [r.runId]),
@@ -145,7 +153,7 @@ function useEntries(workspace, pages, text) {
           {
             kind: "Page",
             name: `Search the documentation for ${search}`,
-            act: () => {
+            action: () => {
               location.href = `docs/search?${new URLSearchParams({ q: search })}`;
             },
           },
@@ -154,36 +162,36 @@ function useEntries(workspace, pages, text) {
     {
       kind: "Page",
       name: "Documentation",
-      more: "help",
-      act: () => {
+      keywords: "help",
+      action: () => {
         location.href = "docs/";
       },
     },
   ];
 }
 
-function Finder({ workspace, pages }) {
+function SearchDialog({ workspace, pages }) {
   const dialog = useRef(null);
   const [text, setText] = useState("");
-  const [at, setAt] = useState(0);
-  const wanted = text.trim().replace(RUN, "$1");
-  const found = find(useEntries(workspace, pages, wanted), wanted).slice(0, SHOWN);
-  const chosen = Math.min(at, found.length - 1);
+  const [cursor, setCursor] = useState(0);
+  const query = text.trim().replace(RUN_ID, "$1");
+  const results = rank(useEntries(workspace, pages, query), query).slice(0, MAX_RESULTS);
+  const active = Math.min(cursor, results.length - 1);
   useEffect(() => {
     dialog.current.showModal();
   }, []);
   useEffect(() => {
     dialog.current.querySelector("[aria-selected=true]")?.scrollIntoView({ block: "nearest" });
-  }, [chosen]);
-  const go = (entry) => {
+  }, [active]);
+  const activate = (entry) => {
     dialog.current.close();
-    if (entry.act) entry.act();
+    if (entry.action) entry.action();
     else location.hash = entry.to;
   };
-  const press = (event) => {
+  const onKeyDown = (event) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    if (step && found.length > 0) setAt((chosen + step + found.length) % found.length);
-    else if (event.key === "Enter" && found[chosen]) go(found[chosen]);
+    if (step && results.length > 0) setCursor((active + step + results.length) % results.length);
+    else if (event.key === "Enter" && results[active]) activate(results[active]);
     else return;
     event.preventDefault();
   };
@@ -203,7 +211,7 @@ function Finder({ workspace, pages }) {
         aria-label="Search"
         aria-expanded="true"
         aria-controls="found"
-        aria-activedescendant=${found.length > 0 ? `found-${chosen}` : null}
+        aria-activedescendant=${results.length > 0 ? `found-${active}` : null}
         autofocus
         spellcheck="false"
         autocomplete="off"
@@ -211,19 +219,19 @@ function Finder({ workspace, pages }) {
         value=${text}
         onInput=${(event) => {
           setText(event.target.value);
-          setAt(0);
+          setCursor(0);
         }}
-        onKeyDown=${press}
+        onKeyDown=${onKeyDown}
       />
       <ul id="found" role="listbox">
-        ${found.map(
+        ${results.map(
           (entry, i) => html`
             <li
               key=${`${entry.kind} ${entry.name} ${entry.note}`}
               id=${`found-${i}`}
               role="option"
-              aria-selected=${i === chosen}
-              onClick=${() => go(entry)}
+              aria-selected=${i === active}
+              onClick=${() => activate(entry)}
             >
               <span class="kind">${entry.kind}</span>
               ${entry.state && html`<i class=${`state ${entry.state}`} title=${entry.state}></i>`}
@@ -233,7 +241,7 @@ function Finder({ workspace, pages }) {
           `,
         )}
       </ul>
-      ${found.length === 0 && html`<p class="quiet">Nothing is called like this.</p>`}
+      ${results.length === 0 && html`<p class="quiet">No results.</p>`}
     </dialog>
   `;
 }

@@ -1,24 +1,24 @@
-// The list of keys, which ? opens.
+// The keyboard shortcuts dialog, opened with "?".
 
 import { html, useEffect, useRef } from "./view.js";
 
-const KEYS = [
+const SHORTCUTS = [
   ["j k", "next and previous row"],
-  ["← →", "fold and unfold a step; go from mark to mark"],
+  ["← →", "collapse or expand a step; move between markers"],
   ["Enter", "open"],
   ["Ctrl K", "search; ⌘K on a Mac"],
-  ["/", "filter, or search where there is none"],
-  ["x", "select a run, in the list"],
+  ["/", "filter, or search if the view has no filter"],
+  ["x", "select a run in the list"],
   ["s", "steps of a run"],
   ["l", "output of a run"],
   ["r", "run it again"],
   ["?", "this list"],
 ];
 
-export function Keys() {
+export function ShortcutsDialog() {
   const dialog = useRef(null);
   useEffect(() => {
-    const press = (event) => {
+    const onKeyDown = (event) => {
       if (
         event.key !== "?" ||
         event.ctrlKey ||
@@ -31,13 +31,20 @@ export function Keys() {
       if (dialog.current.open) dialog.current.close();
       else dialog.current.showModal();
     };
-    addEventListener("keydown", press);
-    return () => removeEventListener("keydown", press);
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
   }, []);
   return html`
-    <dialog ref=${dialog} class="card" aria-label="Keys" onClick=${() => dialog.current.close()}>
+    <dialog
+      ref=${dialog}
+      class="card"
+      aria-label="Keyboard shortcuts"
+      onClick=${() => dialog.current.close()}
+    >
       <dl>
-        ${KEYS.map(([key, text]) => html`<dt key=${key}><kbd>${key}</kbd></dt><dd>${text}</dd>`)}
+        ${SHORTCUTS.map(
+          ([key, text]) => html`<dt key=${key}><kbd>${key}</kbd></dt><dd>${text}</dd>`,
+        )}
       </dl>
     </dialog>
   `;

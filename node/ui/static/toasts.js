@@ -1,82 +1,90 @@
-// What cannot be taken back is done some seconds after a person has asked for it, so that a slip does no harm.
+// Toasts. Irreversible actions run after a short delay, so that a mistake can be undone.
 
-import { sentence } from "./api.js";
+import { errorMessage } from "./api.js";
 import { html, signal, useEffect, useState } from "./view.js";
 
-const GRACE = 5000;
+const UNDO_WINDOW = 5000;
 
-/** What is about to be done: { text, at, now(), undo() }. */
-const soon = signal([]);
+/** Pending actions: { text, at, commit(), undo() }. */
+const pending = signal([]);
 
-/** What could not be done, and warnings: { head, text }, until somebody has read it. The view that asked for it may be gone by then. */
-const told = signal([]);
+/**
+ * Errors and warnings, as { title, text }. They stay until dismissed, even if the view that caused
+ * them is gone.
+ */
+const messages = signal([]);
 
-/** Shows a sentence at the foot of every view, until it is closed. */
-export function tell(head, text) {
-  told.value = [...told.value, { head, text }];
+/** Shows a message at the bottom of every view until it is dismissed. */
+export function showToast(title, text) {
+  messages.value = [...messages.value, { title, text }];
 }
 
-/** Does something after a moment. text says what, as in "Cancels crawl". The promise gives whether it was done: a person may take it back, and a failure is told here. */
-export function later(text, act) {
+/**
+ * Runs an action after the undo window. text describes it, as in "Canceling crawl". Resolves to
+ * false if the user undoes the action or it fails; a failure is shown as a toast.
+ */
+export function undoable(text, action) {
   return new Promise((resolve) => {
-    const one = { text, at: Date.now() + GRACE };
-    const end = () => {
+    const task = { text, at: Date.now() + UNDO_WINDOW };
+    const dequeue = () => {
       clearTimeout(timer);
-      soon.value = soon.value.filter((other) => other !== one);
+      pending.value = pending.value.filter((other) => other !== task);
     };
-    one.undo = () => {
-      end();
+    task.undo = () => {
+      dequeue();
       resolve(false);
     };
-    one.now = () => {
-      end();
-      act().then(
+    task.commit = () => {
+      dequeue();
+      action().then(
         () => resolve(true),
         (error) => {
-          tell("Not done", `${text}. ${sentence(error)}`);
+          showToast("Failed", `${text}. ${errorMessage(error)}`);
           resolve(false);
         },
       );
     };
-    const timer = setTimeout(one.now, GRACE);
-    soon.value = [...soon.value, one];
+    const timer = setTimeout(task.commit, UNDO_WINDOW);
+    pending.value = [...pending.value, task];
   });
 }
 
 addEventListener("pagehide", () => {
-  for (const one of soon.value) one.now();
+  for (const task of pending.value) task.commit();
 });
 
-/** The line at the foot of the page with what is about to be done. */
-export function Soon() {
+/** Renders the messages and pending actions. */
+export function Toasts() {
   const [, tick] = useState(0);
-  const open = soon.value.length > 0;
+  const hasPending = pending.value.length > 0;
   useEffect(() => {
-    if (!open) return undefined;
+    if (!hasPending) return undefined;
     const timer = setInterval(() => tick((n) => n + 1), 250);
     return () => clearInterval(timer);
-  }, [open]);
-  const read = (one) => () => {
-    told.value = told.value.filter((other) => other !== one);
+  }, [hasPending]);
+  const dismiss = (message) => () => {
+    messages.value = messages.value.filter((other) => other !== message);
   };
   return (
-    (open || told.value.length > 0) &&
+    (hasPending || messages.value.length > 0) &&
     html`
-      <div class="soon" role="status">
-        ${told.value.map(
-          (one, i) => html`
-            <p key=${`told ${i}`}>
-              <span><b>${one.head}:</b> ${one.text}</span>
-              <button onClick=${read(one)}>Close</button>
+      <div class="toasts" role="status">
+        ${messages.value.map(
+          (message, i) => html`
+            <p key=${`message ${i}`}>
+              <span><b>${message.title}:</b> ${message.text}</span>
+              <button onClick=${dismiss(message)}>Close</button>
             </p>
           `,
         )}
-        ${soon.value.map(
-          (one) => html`
-            <p key=${one.at}>
-              <span>${one.text} in ${Math.max(1, Math.ceil((one.at - Date.now()) / 1000))} s</span>
-              <button onClick=${one.undo}>Undo</button>
-              <button class="link" onClick=${one.now}>Now</button>
+        ${pending.value.map(
+          (task) => html`
+            <p key=${task.at}>
+              <span>
+                ${task.text} in ${Math.max(1, Math.ceil((task.at - Date.now()) / 1000))} s
+              </span>
+              <button onClick=${task.undo}>Undo</button>
+              <button class="link" onClick=${task.commit}>Now</button>
             </p>
           `,
         )}

@@ -1,30 +1,30 @@
-// Recorded values, errors and log lines as texts.
+// Formats recorded values, errors and log entries as text.
 
-import { Exact } from "./api.js";
+import { ExactNumber } from "./api.js";
 import { bytes, count } from "./format.js";
 
-const WIDE = 88; // what is longer has a line for each item
+const MAX_WIDTH = 88; // longer values get one line per item
 
-/** Encoded data as text in the manner of Python; references by the value's list. */
+/** Formats encoded data like Python's repr. references is the value's list of references. */
 export function pretty(data, references = [], indent = "") {
   if (data === null || data === undefined) return "None";
-  if (data instanceof Exact) return data.text;
+  if (data instanceof ExactNumber) return data.text;
   if (data === true) return "True";
   if (data === false) return "False";
   if (typeof data === "string") return JSON.stringify(data);
   if (typeof data === "number") return String(data);
   const inner = `${indent}  `;
-  const texts = (items) => items.map((item) => pretty(item, references, inner));
-  if (Array.isArray(data)) return joined(texts(data), "[", "]", indent);
+  const formatAll = (items) => items.map((item) => pretty(item, references, inner));
+  if (Array.isArray(data)) return formatList(formatAll(data), "[", "]", indent);
   switch (data.type) {
     case "dict":
-      return joined(pairs(texts(data.items)), "{", "}", indent);
+      return formatList(pairs(formatAll(data.items)), "{", "}", indent);
     case "set":
-      return data.items.length ? joined(texts(data.items), "{", "}", indent) : "set()";
+      return data.items.length ? formatList(formatAll(data.items), "{", "}", indent) : "set()";
     case "tuple":
       return data.items.length === 1
-        ? `(${texts(data.items)[0]},)`
-        : joined(texts(data.items), "(", ")", indent);
+        ? `(${formatAll(data.items)[0]},)`
+        : formatList(formatAll(data.items), "(", ")", indent);
     case "datetime":
     case "date":
     case "time":
@@ -32,18 +32,18 @@ export function pretty(data, references = [], indent = "") {
     case "uuid":
       return String(data.value);
     case "duration":
-      return `${data.value instanceof Exact ? data.value.text : data.value} s`;
+      return `${data.value instanceof ExactNumber ? data.value.text : data.value} s`;
     case "default":
       return "(default)";
     case "stream":
       return `<stream ${data.id}${data.stride ? `[${data.stride.start}:${data.stride.stop ?? ""}:${data.stride.step}]` : ""}>`;
     case "ref":
-      return data.text ?? reference(references[data.index]);
+      return data.text ?? formatReference(references[data.index]);
   }
-  return joined(pairs(texts(Object.entries(data).flat())), "{", "}", indent);
+  return formatList(pairs(formatAll(Object.entries(data).flat())), "{", "}", indent);
 }
 
-/** The ids of the streams in encoded data. */
+/** Returns the IDs of the streams in encoded data. */
 export function streamsIn(data, found = new Set()) {
   if (data?.type === "stream") {
     found.add(data.id);
@@ -53,32 +53,32 @@ export function streamsIn(data, found = new Set()) {
   return [...found];
 }
 
-function pairs(texts) {
+function pairs(items) {
   return Array.from(
-    { length: texts.length >> 1 },
-    (_, i) => `${texts[2 * i]}: ${texts[2 * i + 1]}`,
+    { length: items.length >> 1 },
+    (_, i) => `${items[2 * i]}: ${items[2 * i + 1]}`,
   );
 }
 
-function joined(texts, open, close, indent) {
-  const line = `${open}${texts.join(", ")}${close}`;
-  if (texts.length === 0 || (indent.length + line.length <= WIDE && !line.includes("\n"))) {
+function formatList(items, open, close, indent) {
+  const line = `${open}${items.join(", ")}${close}`;
+  if (items.length === 0 || (indent.length + line.length <= MAX_WIDTH && !line.includes("\n"))) {
     return line;
   }
-  return `${open}\n${texts.map((text) => `${indent}  ${text},\n`).join("")}${indent}${close}`;
+  return `${open}\n${items.map((text) => `${indent}  ${text},\n`).join("")}${indent}${close}`;
 }
 
-/** What is known of an asset without asking. */
-export function summary({ name, totalCount, totalSize }) {
+/** Summarizes an asset without fetching it. */
+export function assetSummary({ name, totalCount, totalSize }) {
   return `${name ? `"${name}"` : "(untitled)"} (${count(Number(totalCount), "file")}, ${bytes(Number(totalSize))})`;
 }
 
-function reference(ref) {
+function formatReference(ref) {
   switch (ref?.type) {
     case "execution":
       return `<execution ${ref.module}/${ref.target} ${ref.executionId}>`;
     case "asset":
-      return `<asset ${summary(ref.asset ?? ref)}>`;
+      return `<asset ${assetSummary(ref.asset ?? ref)}>`;
     case "input":
       return `<input ${ref.inputId}>`;
     case "fragment":
@@ -87,21 +87,24 @@ function reference(ref) {
   return "<reference>";
 }
 
-/** An error as Python prints it. */
+/** Formats an error as a Python traceback. */
 export function traceback(error) {
-  const frames = error.frames.map(frame);
+  const frames = error.frames.map(formatFrame);
   const head = frames.length ? `Traceback (most recent call last):\n${frames.join("")}` : "";
   return `${head}${error.type && `${error.type}: `}${error.message}`;
 }
 
-/** A frame as Python prints it; without a file it is a line between tracebacks, or names the step of the frames below. */
-function frame(f) {
+/**
+ * Formats a stack frame as Python does. A frame without a file either separates tracebacks or names
+ * the step that the following frames belong to.
+ */
+function formatFrame(f) {
   if (!f.file) return f.name ? `in ${f.name}:\n` : `${f.code ?? ""}\n`;
   return `  File "${f.file}", line ${f.line}${f.name ? `, in ${f.name}` : ""}\n${f.code ? `    ${f.code}\n` : ""}`;
 }
 
-/** A Value within a text. */
-export function shown(v) {
+/** Formats a value for interpolation into text. */
+export function inlineValue(v) {
   return v.type === "blob"
     ? `<${v.size} bytes>`
     : typeof v.data === "string"
@@ -109,17 +112,17 @@ export function shown(v) {
       : pretty(v.data, v.references);
 }
 
-/** The text of a log entry: placeholders filled in, other values behind it. */
+/** Formats a log entry: fills in its placeholders and appends the remaining values. */
 export function logText(entry) {
   const used = new Set();
-  const text = (entry.template ?? "").replace(/\{(\w+)\}/g, (whole, name) => {
-    if (!(name in entry.values)) return whole;
+  const text = (entry.template ?? "").replace(/\{(\w+)\}/g, (match, name) => {
+    if (!(name in entry.values)) return match;
     used.add(name);
-    return shown(entry.values[name]);
+    return inlineValue(entry.values[name]);
   });
   const rest = Object.keys(entry.values)
     .filter((name) => !used.has(name))
     .sort()
-    .map((name) => `${name}=${shown(entry.values[name])}`);
+    .map((name) => `${name}=${inlineValue(entry.values[name])}`);
   return [text, ...rest].join(" ");
 }

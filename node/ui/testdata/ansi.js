@@ -1,37 +1,39 @@
-// Text has the colours that its codes give it, and nothing else of a terminal has an effect.
+// Color codes are applied, and all other terminal escape sequences have no effect.
 import assert from "node:assert/strict";
 
-const { coloured, plain } = await import("./log/ansi.js");
+const { parseColors, stripColors } = await import("./log/ansi.js");
 
-const shown = (text, before) =>
-  coloured(text, before).parts.map(({ text: part, name }) => [part, name]);
-assert.deepEqual(shown("\x1b[36msales\x1b[0m low"), [
+const classes = (text, before) =>
+  parseColors(text, before).parts.map(({ text: part, name }) => [part, name]);
+assert.deepEqual(classes("\x1b[36msales\x1b[0m low"), [
   ["sales", "fore-6"],
   [" low", ""],
 ]);
-assert.deepEqual(shown("\x1b[1;91;44mx\x1b[39my\x1b[22;49mz"), [
+assert.deepEqual(classes("\x1b[1;91;44mx\x1b[39my\x1b[22;49mz"), [
   ["x", "bold fore-1 back-4"],
   ["y", "bold back-4"],
   ["z", ""],
 ]);
-assert.deepEqual(shown("\x1b[38;5;34mgreen\x1b[38;2;90;90;95mgrey\x1b[48;5;9mback"), [
+assert.deepEqual(classes("\x1b[38;5;34mgreen\x1b[38;2;90;90;95mgrey\x1b[48;5;9mback"), [
   ["green", "fore-2"],
   ["grey", "fore-7"],
   ["back", "fore-7 back-1"],
 ]);
-assert.deepEqual(shown("second line", coloured("\x1b[31mfirst").style), [
+assert.deepEqual(classes("second line", parseColors("\x1b[31mfirst").style), [
   ["second line", "fore-1"],
 ]);
-assert.deepEqual(shown("\x1b[2J\x1b[38mend"), [
+assert.deepEqual(classes("\x1b[2J\x1b[38mend"), [
   ["\x1b[2J", ""],
   ["end", "fore-7"],
 ]);
-assert.deepEqual(shown("c", coloured("\x1b[1ma\x1b[0mb\x1b[32mc\x1b[4m").style), [
-  ["c", "fore-2 under"],
+assert.deepEqual(classes("c", parseColors("\x1b[1ma\x1b[0mb\x1b[32mc\x1b[4m").style), [
+  ["c", "fore-2 underline"],
 ]);
-assert.deepEqual(shown("b", coloured("\x1b[1ma\x1b[m").style), [["b", ""]]);
-let style; // a text with thousands of lines, which ends each colour by itself, has no longer memory at its end than at its beginning
-for (let i = 0; i < 1000; i++) ({ style } = coloured(`\x1b[38;2;${i % 255};0;0mx\x1b[39m`, style));
+assert.deepEqual(classes("b", parseColors("\x1b[1ma\x1b[m").style), [["b", ""]]);
+let style; // the carried-over style must not grow over thousands of lines
+for (let i = 0; i < 1000; i++) {
+  ({ style } = parseColors(`\x1b[38;2;${i % 255};0;0mx\x1b[39m`, style));
+}
 assert.ok(JSON.stringify(style).length < 100);
-assert.equal(plain("\x1b[36msales\x1b[0m low \x1b[2J"), "sales low \x1b[2J");
+assert.equal(stripColors("\x1b[36msales\x1b[0m low \x1b[2J"), "sales low \x1b[2J");
 process.stdout.write("passed");

@@ -1,12 +1,12 @@
-// A workflow that a selected run calls again is not run again by itself, too.
+// A run is not rerun separately if rerunning its selected parent calls it again.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.location = { hash: "" };
 globalThis.addEventListener = () => {};
-const { repeatable } = await import("./pages/bulk-actions.js");
+const { rerunnable } = await import("./pages/bulk-actions.js");
 const ids = (...runs) =>
-  repeatable(runs.map(([runId, status, parent]) => ({ runId, status, parent }))).map(
+  rerunnable(runs.map(([runId, status, parent]) => ({ runId, status, parent }))).map(
     (r) => r.runId,
   );
 assert.deepEqual(ids(["C", "failed", "P"], ["P", "failed"], ["X", "completed"]), ["P", "X"]);

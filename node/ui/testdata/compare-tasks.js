@@ -1,6 +1,6 @@
-// What stands in the comparison of two runs.
+// Comparing two runs task by task.
 import assert from "node:assert/strict";
-import { compared } from "./run/compare-tasks.js";
+import { compareTasks } from "./run/compare-tasks.js";
 
 const run = (...steps) => ({
   steps: new Map(
@@ -10,7 +10,7 @@ const run = (...steps) => ({
     ]),
   ),
 });
-const rows = compared(
+const rows = compareTasks(
   run(["load", 2000], ["read", 100], ["read", 300], ["read", 200], ["old", 5]),
   run(["load", 9000], ["read", 260], ["read", 0, "running"], ["new", 7, "failed"]),
 );

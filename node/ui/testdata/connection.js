@@ -1,20 +1,20 @@
-// Durations follow the clock of the node, also where that of the browser is wrong.
+// Durations follow the node's clock, even if the browser's clock is wrong.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: false };
-const { heard, now } = await import("./connection.js");
-const off = () => Math.round((Date.now() - now.value) / 60_000); // minutes
-const said = (minutes) => heard(new Date(Date.now() - minutes * 60_000).toUTCString());
+const { markReachable, now } = await import("./connection.js");
+const skew = () => Math.round((Date.now() - now.value) / 60_000); // minutes
+const respond = (minutes) => markReachable(new Date(Date.now() - minutes * 60_000).toUTCString());
 
-said(0);
-assert.equal(off(), 0);
-said(10);
-assert.equal(off(), 10);
-heard(null); // a proxy has taken the date out
-assert.equal(off(), 10);
-said(-60);
-assert.equal(off(), -60);
-said(0);
-assert.equal(off(), 0);
+respond(0);
+assert.equal(skew(), 0);
+respond(10);
+assert.equal(skew(), 10);
+markReachable(null); // a proxy removed the Date header
+assert.equal(skew(), 10);
+respond(-60);
+assert.equal(skew(), -60);
+respond(0);
+assert.equal(skew(), 0);
 process.stdout.write("passed");
 process.exit();

@@ -1,9 +1,9 @@
-// Which values are tables, and how their numbers are written.
+// Table detection and number formatting.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { rounded, tableIn } = await import("./run/data.js");
+const { formatNumber, tableIn } = await import("./run/data.js");
 
 const dict = (...items) => ({ type: "dict", items });
 assert.deepEqual(tableIn([dict("name", "Ann", "age", 7), dict("name", "Joe", "age", null)]), {
@@ -44,6 +44,6 @@ const numbers = [
   [-1.5, "-1.5"],
   [1e20, "100000000000000000000"],
 ];
-for (const [number, text] of numbers) assert.equal(rounded(number), text);
+for (const [number, text] of numbers) assert.equal(formatNumber(number), text);
 process.stdout.write("passed");
 process.exit();

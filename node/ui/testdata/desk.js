@@ -1,9 +1,9 @@
-// What the desk makes of docstrings, schemas, typed texts and tables.
+// The desk's handling of docstrings, schemas, user input and tables.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { fieldOf, helpOf, hintsOf, read } = await import("./desk/text.js");
+const { fieldOf, parseDocstring, hintsOf, encodeInput } = await import("./desk/text.js");
 const { csvOf, textOf } = await import("./desk/values.js");
 
 for (const docstring of [
@@ -12,14 +12,14 @@ for (const docstring of [
   "Adds up.\n\n:param File sales: the export of the shop\n:param month: a day\n:type month: date\n:returns: a table",
   "Adds up.\n\nsales: the export of the shop\nmonth: a day",
 ]) {
-  const { text, fields } = helpOf(docstring, ["sales", "month"]);
+  const { text, fields } = parseDocstring(docstring, ["sales", "month"]);
   assert.deepEqual(
     [text, ...fields],
     ["Adds up.", ["sales", "the export of the shop"], ["month", "a day"]],
     docstring,
   );
 }
-assert.equal(helpOf("Note: it takes a while.", ["sales"]).text, "Note: it takes a while.");
+assert.equal(parseDocstring("Note: it takes a while.", ["sales"]).text, "Note: it takes a while.");
 
 const number = fieldOf({
   anyOf: [{ type: "number" }, { type: "null" }],
@@ -28,26 +28,26 @@ const number = fieldOf({
   examples: ["2.5"],
 });
 assert.equal(hintsOf(number), "A number, at most 9 and more than 0. For example: 2.5.");
-assert.equal(read(number, " 1,5 "), "1.5");
-assert.throws(() => read(number, "1,500"), /two ways/);
-assert.equal(read(fieldOf({ title: "a decimal number" }), "1.000,50"), "1000.50");
-assert.throws(() => read(fieldOf({ title: "a decimal number" }), "1.200"), /two ways/);
+assert.equal(encodeInput(number, " 1,5 "), "1.5");
+assert.throws(() => encodeInput(number, "1,500"), /is ambiguous/);
+assert.equal(encodeInput(fieldOf({ title: "a decimal number" }), "1.000,50"), "1000.50");
+assert.throws(() => encodeInput(fieldOf({ title: "a decimal number" }), "1.200"), /is ambiguous/);
 assert.equal(
-  read(fieldOf({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"),
+  encodeInput(fieldOf({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"),
   "[1.125,2.5]",
 );
 assert.equal(
-  read(
+  encodeInput(
     fieldOf({ type: "array", items: { type: "string", format: "date" } }),
     "31.12.2026\n2027-01-02",
   ),
   '["2026-12-31","2027-01-02"]',
 );
 assert.equal(
-  read(fieldOf({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"),
+  encodeInput(fieldOf({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"),
   '["a, b","c"]',
 );
-assert.equal(read(fieldOf({ type: "array", items: { enum: [1, "x"] } }), "1\nx"), '[1,"x"]');
+assert.equal(encodeInput(fieldOf({ type: "array", items: { enum: [1, "x"] } }), "1\nx"), '[1,"x"]');
 
 assert.equal(csvOf([["=1+1", 'a;"b"', -1.5, null]], [], ";"), '\ufeff\'=1+1;"a;""b""";-1,5;\r\n');
 assert.deepEqual(

@@ -1,9 +1,9 @@
-// Which failures are alike.
+// Grouping similar failures.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { grouped } = await import("./pages/failures.js");
+const { groupFailures } = await import("./pages/failures.js");
 
 const run = (runId, createdAt, error, call) => ({
   runId,
@@ -23,7 +23,7 @@ const list = [
   run("F", 4, "OSError: no"),
 ];
 assert.deepEqual(
-  grouped(list).map((kind) => kind.runs.map((r) => r.runId).join("")),
+  groupFailures(list).map((group) => group.runs.map((r) => r.runId).join("")),
   ["ACE", "B", "D", "F"],
 );
 process.stdout.write("passed");

@@ -1,8 +1,8 @@
-// What the filter line of the runs means.
+// Parsing and editing the run filter.
 import assert from "node:assert/strict";
-import { during, factOf, parameters, parseFilter, toggled, withFact } from "./filter.js";
+import { getTerm, parseFilter, toParams, toggleState, withTerm, withTimeRange } from "./filter.js";
 
-const read = (line) => parameters(parseFilter(line, 100 * 86_400_000));
+const read = (query) => toParams(parseFilter(query, 100 * 86_400_000));
 assert.deepEqual(read(""), {});
 assert.deepEqual(read("failed workflow:forecast since:2d"), {
   status: "failed",
@@ -13,14 +13,14 @@ assert.deepEqual(read('4711 by:"Ann Lee" waiting http://shop'), {
   status: "waiting",
   search: '4711 by:"Ann Lee" http://shop',
 });
-assert.throws(() => read("since:soon"), /is no time/);
-assert.throws(() => read("status:done"), /There is no state "done"/);
-assert.equal(toggled('failed by:"Ann Lee"', "failed"), 'by:"Ann Lee"');
-assert.equal(toggled('failed by:"Ann Lee"', "running"), 'running by:"Ann Lee"');
-assert.equal(during('4711 since:2d "no store"', 0, 0), '4711 "no store"');
+assert.throws(() => read("since:soon"), /is not a valid time/);
+assert.throws(() => read("status:done"), /Unknown state "done"/);
+assert.equal(toggleState('failed by:"Ann Lee"', "failed"), 'by:"Ann Lee"');
+assert.equal(toggleState('failed by:"Ann Lee"', "running"), 'running by:"Ann Lee"');
+assert.equal(withTimeRange('4711 since:2d "no store"', 0, 0), '4711 "no store"');
 
 const noon = new Date(2026, 11, 24, 12, 0).getTime();
-const since = (text) => new Date(parameters(parseFilter(`since:${text}`, noon)).since);
+const since = (text) => new Date(toParams(parseFilter(`since:${text}`, noon)).since);
 for (const [text, day, hour, minute] of [
   ["today", 24, 0, 0],
   ["yesterday", 23, 0, 0],
@@ -32,10 +32,10 @@ for (const [text, day, hour, minute] of [
 ]) {
   assert.equal(since(text).getTime(), new Date(2026, 11, day, hour, minute).getTime(), text);
 }
-assert.throws(() => since("25:00"), /is no time/);
+assert.throws(() => since("25:00"), /is not a valid time/);
 
-assert.equal(factOf('failed by:"Ann Lee"', "by"), "Ann Lee");
-assert.equal(factOf("standby:3", "by"), "");
-assert.equal(withFact("4711 by:ann", "by", "Ann Lee"), '4711 by:"Ann Lee"');
-assert.equal(withFact("4711 by:ann", "by", ""), "4711");
+assert.equal(getTerm('failed by:"Ann Lee"', "by"), "Ann Lee");
+assert.equal(getTerm("standby:3", "by"), "");
+assert.equal(withTerm("4711 by:ann", "by", "Ann Lee"), '4711 by:"Ann Lee"');
+assert.equal(withTerm("4711 by:ann", "by", ""), "4711");
 process.stdout.write("passed");

@@ -9,9 +9,9 @@ const step = (number, name, parent, uses = [], module = "m") => [
   number,
   { number, name, module, parent, uses },
 ];
-const edges = (graph) => graph.edges.map((e) => `${e.from} ${e.calls ? "calls" : "gives"} ${e.to}`);
+const edges = (graph) => graph.edges.map((e) => `${e.from} ${e.calls ? "calls" : "feeds"} ${e.to}`);
 
-// Few steps have a box each. One that was given a result has no edge from its caller.
+// A small run has one box per step. A step that received a result has no edge from its caller.
 const small = graphOf(
   new Map([step(1, "flow", 0), step(2, "load", 1), step(3, "load", 1), step(4, "join", 1, [2, 3])]),
 );
@@ -19,11 +19,11 @@ assert.deepEqual([...small.boxes.keys()], ["step 1", "step 2", "step 3", "step 4
 assert.deepEqual(edges(small).sort(), [
   "step 1 calls step 2",
   "step 1 calls step 3",
-  "step 2 gives step 4",
-  "step 3 gives step 4",
+  "step 2 feeds step 4",
+  "step 3 feeds step 4",
 ]);
 
-// Many have one for each target; a target that calls itself has no edge to itself.
+// A large run has one box per target, without self-edges.
 const many = graphOf(
   new Map([
     step(1, "flow", 0),
@@ -39,7 +39,7 @@ assert.deepEqual(
 );
 assert.deepEqual(edges(many), ["m/flow calls m/walk"]);
 
-// With more than 40 targets, there is one for each module.
+// With more than 40 targets, there is one box per module.
 const wide = graphOf(
   new Map([
     step(1, "flow", 0),

@@ -19,7 +19,7 @@ function setLocation(url) {
 }
 globalThis.history = { replaceState: (_state, _title, url) => setLocation(url) };
 
-/** Loads the desk at a URL. The node answers open_link with the given status. */
+/** Loads the desk at a URL. The node responds to open_link with the given status. */
 async function load(url, status = 200) {
   setLocation(`https://node/flows/do/${url}`);
   const sent = [];
@@ -39,12 +39,16 @@ for (const [opened, want, tokens] of [
   ["report?link=T1", "report?link=T1", []], // a reload
 ]) {
   const { desk, sent, shown } = await load(opened);
-  assert.deepEqual([shown, sent, desk.byLink], [want, tokens, true], opened);
-  assert.equal(desk.address("report", { run: "R2" }), "./report?run=R2&link=T1", opened);
-  assert.equal(desk.asked("/api/desk/file", { key: "k" }), "/api/desk/file?key=k&link=T1", opened);
+  assert.deepEqual([shown, sent, desk.viaLink], [want, tokens, true], opened);
+  assert.equal(desk.viewURL("report", { run: "R2" }), "./report?run=R2&link=T1", opened);
+  assert.equal(
+    desk.apiPath("/api/desk/file", { key: "k" }),
+    "/api/desk/file?key=k&link=T1",
+    opened,
+  );
 }
 
-// Back stays in the page within one link, and reloads it for another link or a login.
+// Going back within one link does not reload the page; going back to another link or a login does.
 for (const [url, want] of [
   ["?run=R1&link=T1", 0],
   ["?link=T0", 1],
@@ -55,7 +59,7 @@ for (const [url, want] of [
   assert.equal(reloads, want, url);
 }
 
-// If the node is unavailable, the URL stays so that a reload can try again.
+// If the node is unavailable, the URL is left unchanged, so that a reload can retry.
 assert.equal((await load(`report#${TOKEN}`, 503)).shown, `report#${TOKEN}`);
 
 process.stdout.write("passed");

@@ -1,9 +1,9 @@
-// Numbers and dates in local spellings.
+// Numbers and dates in the formats of different locales.
 import assert from "node:assert/strict";
 
-const { readDate, readNumber } = await import("./locale-input.js");
+const { parseDate, parseNumber } = await import("./locale-input.js");
 
-for (const [typed, number] of Object.entries({
+for (const [input, number] of Object.entries({
   "1.234,56": "1234.56",
   "1,234.56": "1234.56",
   "1 234,5": "1234.5",
@@ -19,9 +19,9 @@ for (const [typed, number] of Object.entries({
   "1234,567": "1234.567",
   "1.200e3": "1.200e3",
 })) {
-  assert.equal(readNumber(typed), number);
+  assert.equal(parseNumber(input), number);
 }
-for (const typed of [
+for (const input of [
   "1.2.3",
   "12 34",
   "1,234.567,8",
@@ -31,28 +31,28 @@ for (const typed of [
   "-",
   "31.12.2026",
 ]) {
-  assert.throws(() => readNumber(typed), /not a number\. Write/, typed);
+  assert.throws(() => parseNumber(input), /not a number\. Write/, input);
 }
-assert.equal(readNumber("1.200.300", true), "1200300");
-assert.equal(readNumber("12,00", true), "12");
-assert.throws(() => readNumber("1,5", true), /not a whole number/);
+assert.equal(parseNumber("1.200.300", true), "1200300");
+assert.equal(parseNumber("12,00", true), "12");
+assert.throws(() => parseNumber("1,5", true), /not a whole number/);
 
-// Both spellings that a question offers are accepted.
-for (const [typed, large, small] of [
+// Both forms that the error message suggests are accepted.
+for (const [input, large, small] of [
   ["1.200", "1200", "1.2"],
   ["1,200", "1200", "1,2"],
   ["25.000", "25000", "25"],
   ["100.000", "100000", "100"],
   ["-1,125", "-1125", "-1,1250"],
 ]) {
-  assert.throws(() => readNumber(typed), {
-    message: `"${typed}" can be read in two ways. Write ${large} or ${small}.`,
+  assert.throws(() => parseNumber(input), {
+    message: `"${input}" is ambiguous. Write ${large} or ${small}.`,
   });
-  assert.equal(readNumber(large) / readNumber(small), 1000);
+  assert.equal(parseNumber(large) / parseNumber(small), 1000);
 }
-assert.throws(() => readNumber("1.200", true), /Write 1200\.$/);
+assert.throws(() => parseNumber("1.200", true), /Write 1200\.$/);
 
-for (const typed of [
+for (const input of [
   "2026-12-31",
   "31.12.2026",
   "31. 12. 2026",
@@ -60,16 +60,16 @@ for (const typed of [
   "12/31/2026",
   "2026/12/31",
 ]) {
-  assert.equal(readDate(typed), "2026-12-31");
+  assert.equal(parseDate(input), "2026-12-31");
 }
-assert.equal(readDate("1.2.2026"), "2026-02-01");
-assert.equal(readDate("2/2/2026"), "2026-02-02");
+assert.equal(parseDate("1.2.2026"), "2026-02-01");
+assert.equal(parseDate("2/2/2026"), "2026-02-02");
 assert.throws(
-  () => readDate("01/02/2026"),
+  () => parseDate("01/02/2026"),
   /2026-02-01 for 1 February, or 2026-01-02 for 2 January/,
 );
-for (const typed of ["30.02.2026", "31.12.26", "2026-13-01", "soon"]) {
-  assert.throws(() => readDate(typed), /not a date/, typed);
+for (const input of ["30.02.2026", "31.12.26", "2026-13-01", "soon"]) {
+  assert.throws(() => parseDate(input), /not a date/, input);
 }
 
 process.stdout.write("passed");

@@ -1,17 +1,17 @@
-// Where the lines go that arrive while a log is open.
+// Ordering of lines that arrive while a log is open.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
 const { merge } = await import("./log/source.js");
 
-/** The lines after some arrivals. A line is written as its step and its time: "a5". */
-function after(...arrivals) {
+/** Returns the lines after merging the batches. A line is written as its step and time: "a5". */
+function after(...batches) {
   const lines = [];
-  for (const words of arrivals) {
+  for (const batch of batches) {
     merge(
       lines,
-      words.split(" ").map((text, i) => ({
+      batch.split(" ").map((text, i) => ({
         n: 7 + lines.length + i,
         step: text[0],
         at: parseInt(text.slice(1)),
@@ -33,7 +33,7 @@ assert.equal(after("a5x a5y", "b1x b1y"), "b1x b1y a5x a5y", "the lines of an en
 assert.equal(
   after("a9 ".repeat(600).trim(), "b1").split(" ").indexOf("b1"),
   100,
-  "a line does not go back without end",
+  "a late line moves back only a limited distance",
 );
 process.stdout.write("passed");
 process.exit();

@@ -1,11 +1,11 @@
-// Points become lines, and lines charts, as the definitions say.
+// Points are grouped into lines and charts according to their definitions.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
 const { Points } = await import("./run/metrics.js");
 
-const asked = [];
+const requested = [];
 const definitions = {
   loss: { group: "quality" },
   score: { group: "quality" },
@@ -13,13 +13,13 @@ const definitions = {
 };
 const points = new Points(
   async (step, attempt, key) => {
-    asked.push(`${step}:${attempt} ${key}`);
+    requested.push(`${step}:${attempt} ${key}`);
     return definitions[key];
   },
   (step) => (step === 1 ? "flow" : "train"),
 );
 const point = (step, key, at, value) => ({ executionId: `Rx:${step}:1`, key, at, value });
-const reading = points.add([
+const pending = points.add([
   point(2, "loss", 0, 9),
   point(2, "loss", 2, 7),
   point(3, "loss", 0, 8),
@@ -27,10 +27,12 @@ const reading = points.add([
   point(3, "progress", 1, 20),
   point(1, "other", 0, 5),
 ]);
-assert.deepEqual(points.charts(), { charts: [], bars: [] }); // not before it is known how
-await Promise.all(reading);
+// Empty until the definitions are loaded.
+assert.deepEqual(points.charts(), { charts: [], bars: [] });
+await Promise.all(pending);
 points.add([point(2, "loss", 1, 8)]); // late
-assert.deepEqual(asked, ["2:1 loss", "2:1 score", "3:1 progress", "1:1 other"]); // once for each target
+// Once for each target.
+assert.deepEqual(requested, ["2:1 loss", "2:1 score", "3:1 progress", "1:1 other"]);
 const { charts, bars } = points.charts();
 assert.deepEqual(
   charts.map((c) => [c.title, c.lines.map((l) => `${l.step} ${l.key}`)]),

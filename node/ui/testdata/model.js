@@ -9,13 +9,13 @@ const attempt = (number, assignedAt, completedAt) => ({
   assignedAt,
   completedAt,
 });
-const again = new Model();
-again.merge({
+const rerun = new Model();
+rerun.merge({
   run: { createdAt: 1000 },
   steps: { 1: { module: "m", target: "flow", attempts: [attempt(1, 1001, 1500)] } },
 });
-assert.deepEqual([again.from, again.took(again.root, 0)], [1000, 499]);
-again.merge({
+assert.deepEqual([rerun.from, rerun.elapsed(rerun.root, 0)], [1000, 499]);
+rerun.merge({
   steps: {
     1: {
       module: "m",
@@ -25,10 +25,10 @@ again.merge({
     },
   },
 });
-assert.deepEqual([again.from, again.took(again.root, 9500), again.end(0)], [9000, 500, 9001]);
-assert.equal(again.took({ from: 1100, to: 1300 }, 9500), 200, "a step that ended before");
+assert.deepEqual([rerun.from, rerun.elapsed(rerun.root, 9500), rerun.end(0)], [9000, 500, 9001]);
+assert.equal(rerun.elapsed({ from: 1100, to: 1300 }, 9500), 200, "a step that ended before");
 
-const alike = new Model(); // two modules have a function of the same name
+const sameName = new Model(); // two modules have a function of the same name
 const steps = { 1: { module: "m", target: "flow", attempts: [attempt(1, 1001)] } };
 for (let i = 2; i < 10; i++) {
   steps[i] = {
@@ -38,48 +38,48 @@ for (let i = 2; i < 10; i++) {
     attempts: [attempt(1, 1001 + i, 2000)],
   };
 }
-alike.merge({ run: { createdAt: 1000 }, steps });
-assert.equal(new Set(alike.rows().map((row) => row.item.key)).size, 3);
+sameName.merge({ run: { createdAt: 1000 }, steps });
+assert.equal(new Set(sameName.rows().map((row) => row.item.key)).size, 3);
 
-const differing = (...calls) => {
-  // the rows of equal steps begin with the argument in which they differ
+// Grouped rows start at the first argument that differs.
+const distinct = (...calls) => {
   const model = new Model();
   model.merge({
     run: { createdAt: 0 },
     steps: {
       1: steps[1],
-      ...Object.fromEntries(calls.map((given, i) => [i + 2, { ...steps[2], arguments: given }])),
+      ...Object.fromEntries(calls.map((args, i) => [i + 2, { ...steps[2], arguments: args }])),
     },
   });
-  return model.rows()[1].item.steps.map((step) => step.differs);
+  return model.rows()[1].item.steps.map((step) => step.distinctArguments);
 };
-assert.deepEqual(differing('"db", 10', '"db", 11', '"db", 12', '"db", 1'), [
+assert.deepEqual(distinct('"db", 10', '"db", 11', '"db", 12', '"db", 1'), [
   "…, 10",
   "…, 11",
   "…, 12",
   "…, 1",
 ]);
-assert.deepEqual(differing("10, 1", "11, 1", "12, 1", undefined), [
+assert.deepEqual(distinct("10, 1", "11, 1", "12, 1", undefined), [
   "10, 1",
   "11, 1",
   "12, 1",
   undefined,
 ]);
 
-const slow = new Model(); // only what still goes on can take too long
-const usually = (ms) => {
-  slow.usual = { "m/load": { medianMs: ms } };
+const slow = new Model(); // only running steps are flagged as slow
+const setTypical = (ms) => {
+  slow.typical = { "m/load": { medianMs: ms } };
 };
 slow.merge({
   run: { createdAt: 0 },
   steps: { 1: { module: "m", target: "load", attempts: [attempt(1, 1000, null)] } },
 });
-usually(2000);
+setTypical(2000);
 assert.equal(slow.slowness(slow.root, 20_000), 10);
 assert.equal(slow.slowness(slow.root, 5000), 0);
-usually(10);
-assert.equal(slow.slowness(slow.root, 4000), 0); // nobody minds some seconds
-slow.usual = null;
+setTypical(10);
+assert.equal(slow.slowness(slow.root, 4000), 0); // a few seconds are insignificant
+slow.typical = null;
 assert.equal(slow.slowness(slow.root, 20_000), 0);
 
 slow.merge({
@@ -92,6 +92,6 @@ slow.merge({
     },
   },
 });
-assert.equal(slow.took(slow.steps.get(2), 90_000), 1500); // without the time between its attempts
+assert.equal(slow.elapsed(slow.steps.get(2), 90_000), 1500); // excludes the gap between attempts
 
 process.stdout.write("passed");

@@ -1,4 +1,5 @@
-// A browser whose clock is wrong can start runs, and a request whose reply is lost keeps its id.
+// A browser with a wrong clock can start runs, and a retry after a lost response reuses the request
+// ID.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
@@ -19,9 +20,9 @@ globalThis.fetch = async (_, { body }) => {
   if (lost-- > 0) throw new TypeError("no reply");
   return Response.json({ runId: "R1" });
 };
-const { insist } = await import("./api.js");
+const { postIdempotent } = await import("./api.js");
 
-assert.deepEqual(await insist("/api/x", { name: "a" }), { runId: "R1" });
+assert.deepEqual(await postIdempotent("/api/x", { name: "a" }), { runId: "R1" });
 assert.deepEqual(
   sent.map((r) => r.name),
   ["a", "a", "a"],

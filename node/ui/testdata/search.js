@@ -1,19 +1,19 @@
-// What the search finds, the best match first.
+// Search matching and ranking.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.location = { hash: "" };
 globalThis.addEventListener = () => {};
-const { find } = await import("./search.js");
+const { rank } = await import("./search.js");
 
 const entries = [
   { name: "Runs" },
-  { name: "RdhZZgq", more: "forecast 30 failed" },
-  { name: "send_report", more: "shop daily" },
-  { name: "resend", more: "shop" },
-  { name: "report", more: "etl" },
+  { name: "RdhZZgq", keywords: "forecast 30 failed" },
+  { name: "send_report", keywords: "shop daily" },
+  { name: "resend", keywords: "shop" },
+  { name: "report", keywords: "etl" },
 ];
-const names = (text) => find(entries, text).map((e) => e.name);
+const names = (text) => rank(entries, text).map((e) => e.name);
 assert.deepEqual(
   names(""),
   entries.map((e) => e.name),

@@ -1,4 +1,4 @@
-// How values name streams, and which streams a run has.
+// Finding and formatting the streams of values and runs.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true, addEventListener() {} };

@@ -1,4 +1,4 @@
-// Which streams a tab keeps open.
+// Event streams are closed in hidden tabs and reopened in visible ones.
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 
@@ -19,43 +19,43 @@ globalThis.EventSource = class {
     this.onerror();
   }
 };
-let looked;
+let onVisibilityChange;
 globalThis.document = {
   hidden: true,
   addEventListener: (_, f) => {
-    looked = f;
+    onVisibilityChange = f;
   },
   removeEventListener() {},
 };
-const turn = (hidden) => {
+const setHidden = (hidden) => {
   document.hidden = hidden;
-  looked();
+  onVisibilityChange();
 };
-const { follow } = await import("./api.js");
+const { subscribe } = await import("./api.js");
 
-const end = follow("/x", { event() {} });
+const unsubscribe = subscribe("/x", { onEvent() {} });
 mock.timers.tick(3000);
 assert.equal(open.size, 0, "a tab that was opened in the background keeps its stream");
-turn(false);
-assert.equal(open.size, 1, "a tab that is looked at has no stream");
+setHidden(false);
+assert.equal(open.size, 1, "a visible tab has no stream");
 
 [...open][0].refuse();
-turn(true);
+setHidden(true);
 mock.timers.tick(100);
-turn(false);
-assert.equal(open.size, 1, "after a refusal and a look elsewhere there is no stream");
+setHidden(false);
+assert.equal(open.size, 1, "no stream after a rejection and a tab switch");
 
 [...open][0].refuse();
 mock.timers.tick(5000);
-assert.equal(open.size, 1, "a refused stream is not opened again");
+assert.equal(open.size, 1, "a rejected stream is not reopened");
 
-turn(true);
+setHidden(true);
 [...open][0].refuse();
 mock.timers.tick(60_000);
-assert.equal(open.size, 0, "a tab out of sight opens a refused stream again");
-turn(false);
-assert.equal(open.size, 1, "a tab that is looked at again has no stream");
-end();
+assert.equal(open.size, 0, "a hidden tab reopens a rejected stream");
+setHidden(false);
+assert.equal(open.size, 1, "a tab that became visible again has no stream");
+unsubscribe();
 assert.equal(open.size, 0);
 process.stdout.write("passed");
 process.exit();

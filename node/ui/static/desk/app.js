@@ -1,41 +1,55 @@
-// The desk: the page for people who start workflows and do not write them.
+// Entry point of the desk: self-service forms for people who run workflows but do not write them.
 
-import { locked } from "../connection.js";
+import { loginRequired } from "../connection.js";
 import { Login, logOut } from "../login.js";
 import { Markdown } from "../markdown.js";
 import { html, render, useEffect, useRef } from "../view.js";
 import { Form } from "./form.js";
-import { To, address, asked, byLink, openLink, place, useAsked } from "./router.js";
+import { Link, apiPath, openLink, route, usePolling, viaLink, viewURL } from "./router.js";
 import { Run } from "./run.js";
-import { STATES, helpOf, isOver, plainly, slug, title, when } from "./text.js";
+import {
+  STATUS_LABELS,
+  formatTime,
+  friendlyError,
+  isFinished,
+  parseDocstring,
+  slug,
+  title,
+} from "./text.js";
 
-const same = (a, b) =>
+const sameWorkflow = (a, b) =>
   a.workspaceId === b.workspaceId && a.module === b.module && a.target === b.target;
 
-/** The workflows that an address may mean. Without a workspace, that is the default one if it has one. */
-function meant(all, name, workspace) {
+/**
+ * Returns the workflows that match a name. If no workspace is given, matches in the default
+ * workspace take precedence.
+ */
+function matchWorkflows(all, name, workspace) {
   const named = all.filter(
     (f) =>
-      [f.target, `${f.module}.${f.target}`].some((one) => slug(one) === slug(name)) &&
+      [f.target, `${f.module}.${f.target}`].some((candidate) => slug(candidate) === slug(name)) &&
       (!workspace || f.workspace === workspace),
   );
-  const usual = named.filter((f) => f.workspace === "default");
-  return usual.length > 0 ? usual : named;
+  const inDefault = named.filter((f) => f.workspace === "default");
+  return inDefault.length > 0 ? inDefault : named;
 }
 
-/** The shortest address that means one workflow. */
-function addressOf(all, flow, query = {}) {
-  const names = [slug(flow.target), `${flow.module}.${flow.target}`];
-  const ways = [undefined, flow.workspace].flatMap((workspace) =>
+/** Returns the shortest URL that identifies a workflow. */
+function workflowURL(all, workflow, query = {}) {
+  const names = [slug(workflow.target), `${workflow.module}.${workflow.target}`];
+  const candidates = [undefined, workflow.workspace].flatMap((workspace) =>
     names.map((name) => [name, workspace]),
   );
   const [name, workspace] =
-    ways.find((way) => meant(all, ...way).length === 1 && meant(all, ...way)[0] === flow) ??
-    ways.at(-1);
-  return address(name, { workspace, ...query });
+    candidates.find(
+      (candidate) =>
+        matchWorkflows(all, ...candidate).length === 1 &&
+        matchWorkflows(all, ...candidate)[0] === workflow,
+    ) ?? candidates.at(-1);
+  return viewURL(name, { workspace, ...query });
 }
 
-/** The heading of a view. It takes the focus when the view changes, so that readers of the screen begin there. */
+/** A view's heading. It takes focus when the view changes, so that screen readers start there. */
 function Heading({ text, view }) {
   const heading = useRef(null);
   useEffect(() => {
@@ -45,19 +59,19 @@ function Heading({ text, view }) {
   return html`<h1 ref=${heading} tabindex="-1">${text}</h1>`;
 }
 
-function Choice({ all, some }) {
-  const twice = (f) => some.some((other) => other !== f && other.target === f.target);
+function WorkflowList({ all, matches }) {
+  const isAmbiguous = (f) => matches.some((other) => other !== f && other.target === f.target);
   return html`
     <ul class="rows">
-      ${some.map(
+      ${matches.map(
         (f) => html`
-          <li key=${addressOf(all, f)}>
+          <li key=${workflowURL(all, f)}>
             <span>
-              <${To} to=${addressOf(all, f)}>${title(f.target)}<//>
-              ${twice(f) && html` <span class="quiet">(${f.module}, ${f.workspace})</span>`}
+              <${Link} to=${workflowURL(all, f)}>${title(f.target)}<//>
+              ${isAmbiguous(f) && html` <span class="quiet">(${f.module}, ${f.workspace})</span>`}
               <small>
                 ${
-                  helpOf(
+                  parseDocstring(
                     f.help,
                     f.parameters.map((p) => p.name),
                   ).text.split("\n\n")[0]
@@ -71,27 +85,27 @@ function Choice({ all, some }) {
   `;
 }
 
-function Started({ all, runs }) {
-  const to = (run) => {
-    const flow = all.find((f) => same(f, run));
-    return flow
-      ? addressOf(all, flow, { run: run.runId })
-      : address(slug(run.target), { run: run.runId });
+function RunList({ all, runs }) {
+  const runURL = (run) => {
+    const workflow = all.find((f) => sameWorkflow(f, run));
+    return workflow
+      ? workflowURL(all, workflow, { run: run.runId })
+      : viewURL(slug(run.target), { run: run.runId });
   };
   return (
     runs.length > 0 &&
     html`
-      <h2>What you have started</h2>
+      <h2>Your runs</h2>
       <ul class="rows">
         ${runs.map(
           (run) => html`
             <li key=${run.runId}>
               <span>
-                <${To} to=${to(run)}>${title(run.target)}, ${when(run.createdAt)}<//>
+                <${Link} to=${runURL(run)}>${title(run.target)}, ${formatTime(run.createdAt)}<//>
                 <small>${run.arguments}</small>
               </span>
               <span class=${{ completed: "good", failed: "bad" }[run.status] ?? "quiet"}>
-                ${STATES[run.status]}
+                ${STATUS_LABELS[run.status]}
               </span>
             </li>
           `,
@@ -102,51 +116,51 @@ function Started({ all, runs }) {
 }
 
 function View({ desk: { workflows: all, runs } }) {
-  const { name, query } = place.value;
+  const { name, query } = route.value;
   const run = query.get("run");
-  const some = name ? meant(all, name, query.get("workspace")) : all;
-  const flow = name && some.length === 1 ? some[0] : null;
-  if (!flow && !run) {
+  const matches = name ? matchWorkflows(all, name, query.get("workspace")) : all;
+  const workflow = name && matches.length === 1 ? matches[0] : null;
+  if (!workflow && !run) {
     return html`
       <${Heading} text=${name ? title(name) : "What would you like to do?"} />
       ${
-        some.length === 0 &&
+        matches.length === 0 &&
         html`
           <p>
             ${
               name
-                ? "There is nothing of this name that you may start."
+                ? "You do not have access to a form with this name."
                 : "Nothing has been shared with you yet."
             }${" "}
-            Ask the person who gave you the address.
+            Ask the person who sent you the link.
           </p>
         `
       }
-      <${Choice} all=${all} some=${some} />
-      ${!name && html`<${Started} all=${all} runs=${runs} />`}
+      <${WorkflowList} all=${all} matches=${matches} />
+      ${!name && html`<${RunList} all=${all} runs=${runs} />`}
     `;
   }
   const help =
-    flow &&
-    helpOf(
-      flow.help,
-      flow.parameters.map((p) => p.name),
+    workflow &&
+    parseDocstring(
+      workflow.help,
+      workflow.parameters.map((p) => p.name),
     );
   return html`
-    <${Heading} text=${title(flow?.target ?? name)} view=${run} />
-    ${run && html`<${Run} key=${run} id=${run} back=${flow && addressOf(all, flow)} />`}
+    <${Heading} text=${title(workflow?.target ?? name)} view=${run} />
+    ${run && html`<${Run} key=${run} id=${run} back=${workflow && workflowURL(all, workflow)} />`}
     ${
-      flow &&
+      workflow &&
       html`
         <div key="form" hidden=${Boolean(run)}>
           ${help.text && html`<${Markdown} text=${help.text.replace(/^#+ (.*)/gm, "**$1**\n")} />`}
           <${Form}
-            key=${addressOf(all, flow)}
-            flow=${flow}
+            key=${workflowURL(all, workflow)}
+            workflow=${workflow}
             help=${help.fields}
-            shown=${(id) => addressOf(all, flow, { run: id })}
+            runURL=${(id) => workflowURL(all, workflow, { run: id })}
           />
-          <${Started} all=${all} runs=${runs.filter((one) => same(one, flow))} />
+          <${RunList} all=${all} runs=${runs.filter((other) => sameWorkflow(other, workflow))} />
         </div>
       `
     }
@@ -154,29 +168,29 @@ function View({ desk: { workflows: all, runs } }) {
 }
 
 function Desk() {
-  const { value: desk, error } = useAsked(
-    asked("/api/desk"),
-    ({ runs }) => (runs.every((run) => isOver(run.status)) ? 60_000 : 5000),
-    place.value,
+  const { value: desk, error } = usePolling(
+    apiPath("/api/desk"),
+    ({ runs }) => (runs.every((run) => isFinished(run.status)) ? 60_000 : 5000),
+    route.value,
   );
-  if (locked.value && !byLink) return html`<${Login} desk done=${() => location.reload()} />`;
-  if (locked.value) {
+  if (loginRequired.value && !viaLink) {
+    return html`<${Login} desk done=${() => location.reload()} />`;
+  }
+  if (loginRequired.value) {
     return html`
       <main>
         <${Heading} text="This link does not work" />
         <p>
-          It may have expired, or it was not copied as a whole. An address from a mail, a bookmark
-          or the address bar works only in the browser in which you began. Open the original link
-          again, or ask the person who gave it to you for a new one.
+          It may have expired, or it was not copied completely. A link from an email, a bookmark or
+          the address bar works only in the browser where you first opened it. Open the original
+          link again, or ask the person who gave it to you for a new one.
         </p>
       </main>
     `;
   }
   return html`
     <header>
-      <span>
-        ${place.value.name && !byLink && html`<${To} to=${address("")}>All that you can do<//>`}
-      </span>
+      <span>${route.value.name && !viaLink && html`<${Link} to=${viewURL("")}>All forms<//>`}</span>
       ${
         desk?.who &&
         html`
@@ -190,11 +204,11 @@ function Desk() {
       ${
         error &&
         html`
-          <p class="away" role="alert">
+          <p class="error-banner" role="alert">
             ${
               error.status === 403
-                ? "You may not start anything here. Ask the person who gave you the address."
-                : plainly(error)
+                ? "You do not have permission to start anything here. Ask the person who sent you the link."
+                : friendlyError(error)
             }
           </p>
         `
@@ -204,14 +218,14 @@ function Desk() {
   `;
 }
 
+// A file dropped outside the drop zone must not replace the page.
 for (const kind of ["dragover", "drop"]) {
-  // a file that misses its place must not replace the page
   addEventListener(kind, (event) => {
     if (event.dataTransfer?.types.includes("Files")) event.preventDefault();
   });
 }
-addEventListener("hashchange", () => location.reload()); // another link
+addEventListener("hashchange", () => location.reload()); // a different link was opened
 await openLink().catch(() => {
-  locked.value = true;
+  loginRequired.value = true;
 });
 render(html`<${Desk} />`, document.getElementById("desk"));

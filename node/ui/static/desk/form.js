@@ -1,68 +1,79 @@
-// The form of a workflow at the desk.
+// The desk's workflow form.
 
-import { insist, parse } from "../api.js";
-import { Field, typed } from "../fields.js";
+import { parse, postIdempotent } from "../api.js";
+import { Field, toInputValue } from "../fields.js";
 import { html, signal, useMemo, useRef, useState } from "../view.js";
-import { asked, go } from "./router.js";
+import { apiPath, navigate } from "./router.js";
+import { encodeInput, fieldOf, friendlyError, hintsOf, title } from "./text.js";
 import { Uploads } from "./uploads.js";
-import { fieldOf, hintsOf, plainly, read, title } from "./text.js";
 
-/** What a field begins with: the default of its parameter. */
-function startOf(field, text) {
+/** Returns a field's initial text, from its parameter's default. */
+function initialText(field, text) {
   const value = text === null ? null : parse(text);
   if (value === null) return "";
   if (field.kind === "lines" && Array.isArray(value)) {
     return value.map((item) => item?.text ?? item).join("\n");
   }
-  return field.free && typeof value === "string" ? value : typed(field, value);
+  return field.freeForm && typeof value === "string" ? value : toInputValue(field, value);
 }
 
-function Input({ f: { id, field, start, optional }, ...rest }) {
-  const describedby = `${id}-hint ${id}-problem`;
+function Input({ f: { id, field, initial, optional }, ...rest }) {
+  const describedBy = `${id}-hint ${id}-problem`;
   if (field.kind === "files") {
-    return html`<${Uploads} id=${id} field=${field} describedby=${describedby} ...${rest} />`;
+    return html`<${Uploads} id=${id} field=${field} describedBy=${describedBy} ...${rest} />`;
   }
   if (field.kind === "lines") {
     return html`
-      <textarea id=${id} rows="4" aria-describedby=${describedby} defaultValue=${start}></textarea>
+      <textarea
+        id=${id}
+        rows="4"
+        aria-describedby=${describedBy}
+        defaultValue=${initial}
+      ></textarea>
     `;
   }
-  const shown =
-    field.kind === "decimal" ? { kind: "number" } : field.free ? { kind: "text" } : field;
+  const inputField =
+    field.kind === "decimal" ? { kind: "number" } : field.freeForm ? { kind: "text" } : field;
   return html`
     <${Field}
       id=${id}
-      field=${shown}
-      start=${start}
-      empty=${optional && !start ? "" : undefined}
-      describedby=${describedby}
+      field=${inputField}
+      initial=${initial}
+      empty=${optional && !initial ? "" : undefined}
+      describedBy=${describedBy}
     />
   `;
 }
 
-/** The JSON text of a field; undefined if the default counts. It throws a sentence. */
-function valueOf({ id, field, start, optional, chosen }) {
+/**
+ * Returns a field's value as JSON, or undefined to use the default. Throws a user-facing error if
+ * the value is invalid.
+ */
+function valueOf({ id, field, initial, optional, selection }) {
   if (field.kind === "files") {
-    const failed = chosen.value.filter((upload) => !upload.asset.value);
+    const failed = selection.value.filter((upload) => !upload.asset.value);
     if (failed.some((upload) => !upload.retryable)) {
       throw new Error("Remove the file that has a problem, or choose another one.");
     }
-    if (failed.length > 0) throw new Error("A file has not arrived. Press Start to send it again.");
-    const files = chosen.value.map((upload) => ({ asset: upload.asset.value }));
-    if (files.length > 0) return JSON.stringify(field.many ? files : files[0]);
+    if (failed.length > 0) throw new Error("A file was not uploaded. Press Start to try again.");
+    const files = selection.value.map((upload) => ({ asset: upload.asset.value }));
+    if (files.length > 0) return JSON.stringify(field.multiple ? files : files[0]);
   } else {
     const { value, validity } = document.getElementById(id);
-    if (validity.badInput) throw new Error("This is not complete.");
+    if (validity.badInput) throw new Error("This value is incomplete.");
+    // Choices are always sent, so that the run displays them.
     if (value.trim() !== "") {
-      return value === start && field.kind !== "choice" ? undefined : read(field, value, start);
-    } // a choice is shown with the run
-    if (start !== "" && !field.nullable) {
-      // the default was removed
-      if (field.kind === "lines" || field.type === "text") return read(field, "");
+      return value === initial && field.kind !== "choice"
+        ? undefined
+        : encodeInput(field, value, initial);
+    }
+    // The user cleared the default.
+    if (initial !== "" && !field.nullable) {
+      if (field.kind === "lines" || field.type === "text") return encodeInput(field, "");
       throw new Error("Fill this in.");
     }
   }
-  if (optional && start === "") return undefined;
+  if (optional && initial === "") return undefined;
   if (field.nullable) return "null";
   throw new Error(
     field.kind === "files"
@@ -73,80 +84,80 @@ function valueOf({ id, field, start, optional, chosen }) {
   );
 }
 
-/** help has the sentences of the docstring by parameter, and shown(run) is the address of a run. */
-export function Form({ flow: { workspaceId, module, target, parameters }, help, shown }) {
+/** help maps parameter names to their docstring text. runURL(id) returns the URL of a run. */
+export function Form({ workflow: { workspaceId, module, target, parameters }, help, runURL }) {
   const [problems, setProblems] = useState({});
   const [busy, setBusy] = useState("");
-  const uploads = useRef(new Map()).current; // they outlast a change of the workflow
+  const uploadsByName = useRef(new Map()).current; // uploads survive a change to the workflow
   const fields = useMemo(
     () =>
       parameters.map((p) => {
         const field = fieldOf(p.schema);
-        if (!uploads.has(p.name)) uploads.set(p.name, signal([]));
+        if (!uploadsByName.has(p.name)) uploadsByName.set(p.name, signal([]));
         return {
           name: p.name,
           id: `field-${p.name}`,
           field,
-          start: field.kind === "files" ? "" : startOf(field, p.default),
+          initial: field.kind === "files" ? "" : initialText(field, p.default),
           optional: p.default !== null || p.optional,
-          chosen: uploads.get(p.name),
+          selection: uploadsByName.get(p.name),
         };
       }),
     [parameters],
   );
-  const say = (name, text) => setProblems((old) => ({ ...old, [name]: text }));
-  const refuse = (wrong) => {
-    setProblems(wrong);
-    document.getElementById(fields.find((f) => Object.hasOwn(wrong, f.name))?.id)?.focus();
+  const setError = (name, text) => setProblems((old) => ({ ...old, [name]: text }));
+  const showErrors = (errors) => {
+    setProblems(errors);
+    document.getElementById(fields.find((f) => Object.hasOwn(errors, f.name))?.id)?.focus();
   };
-  const start = async () => {
-    setBusy("It starts as soon as the files have arrived. Leave this page open.");
-    const all = fields.flatMap((f) => f.chosen.value);
-    for (const upload of all) if (upload.problem.value && upload.retryable) upload.begin();
-    await Promise.all(all.map((upload) => upload.done));
+  const startRun = async () => {
+    setBusy("It will start as soon as the files are uploaded. Leave this page open.");
+    const allUploads = fields.flatMap((f) => f.selection.value);
+    for (const upload of allUploads) if (upload.problem.value && upload.retryable) upload.enqueue();
+    await Promise.all(allUploads.map((upload) => upload.done));
     setBusy("Starting…");
     const values = [];
-    const wrong = {};
+    const errors = {};
     for (const f of fields) {
       try {
         const text = valueOf(f);
         if (text !== undefined) values.push(`${JSON.stringify(f.name)}:${text}`);
       } catch (error) {
-        wrong[f.name] = error.message;
+        errors[f.name] = error.message;
       }
     }
-    refuse(wrong);
-    if (Object.keys(wrong).length > 0) return;
-    const { runId } = await insist(
-      asked("/api/desk/start"),
+    showErrors(errors);
+    if (Object.keys(errors).length > 0) return;
+    const { runId } = await postIdempotent(
+      apiPath("/api/desk/start"),
       `${JSON.stringify({ workspaceId, module, target }).slice(0, -1)},"values":{${values.join()}}}`,
     );
-    go(shown(runId));
+    navigate(runURL(runId));
   };
-  const send = (event) => {
+  const onSubmit = (event) => {
     event.preventDefault();
-    start()
+    startRun()
       .catch((error) => {
-        const about = fields.find((f) => error.details?.[`namedArguments.${f.name}`]);
-        refuse({ [about?.name ?? ""]: plainly(error) });
+        const invalidField = fields.find((f) => error.details?.[`namedArguments.${f.name}`]);
+        showErrors({ [invalidField?.name ?? ""]: friendlyError(error) });
       })
       .finally(() => setBusy(""));
   };
   const problem = (name) => Object.hasOwn(problems, name) && problems[name];
   return html`
-    <form onSubmit=${send} novalidate>
+    <form onSubmit=${onSubmit} novalidate>
       ${fields.map(
         (f) => html`
           <div
             class="field"
             key=${f.name}
-            onInput=${() => f.field.kind !== "files" && say(f.name, "")}
+            onInput=${() => f.field.kind !== "files" && setError(f.name, "")}
           >
             <label for=${f.id}>
               ${title(f.name)}${" "}
               ${
                 (f.optional || f.field.nullable) &&
-                !f.start &&
+                !f.initial &&
                 html`<span class="quiet">(optional)</span>`
               }
             </label>
@@ -161,15 +172,15 @@ export function Form({ flow: { workspaceId, module, target, parameters }, help, 
             <${Input}
               f=${f}
               workspace=${workspaceId}
-              chosen=${f.chosen}
-              say=${(text) => say(f.name, text)}
+              selection=${f.selection}
+              setError=${(text) => setError(f.name, text)}
             />
             <p class="problem" id=${`${f.id}-problem`} role="alert">${problem(f.name)}</p>
           </div>
         `,
       )}
       <p class="problem" role="alert">${problem("")}</p>
-      <p class="beside-it">
+      <p class="inline-row">
         <button class="primary" disabled=${busy !== ""}>Start</button>
         <span class="quiet" role="status">${busy}</span>
       </p>

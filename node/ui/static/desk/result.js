@@ -1,27 +1,27 @@
-// What a run has given, to look at and to download: tables, pictures, PDFs, texts and other files.
+// Displays a run's result and offers it for download: tables, images, PDFs, text and other files.
 
-import { at, get } from "../api.js";
+import { get, nodeURL } from "../api.js";
+import { bytes, count } from "../format.js";
 import { Markdown } from "../markdown.js";
 import { Table, tableIn } from "../run/data.js";
 import { Preview, isImage } from "../run/preview.js";
-import { bytes, count } from "../format.js";
 import { html, useEffect, useState } from "../view.js";
-import { asked } from "./router.js";
+import { apiPath } from "./router.js";
+import { friendlyError, title } from "./text.js";
 import { csvOf, itemsOf, pairsOf, textOf } from "./values.js";
-import { plainly, title } from "./text.js";
 
-const LOADABLE = 16 << 20; // bytes of a value
-const LISTED = 200; // items of a list or a dict
-const OPEN = 6; // so many files of a result are shown without a click
+const MAX_VALUE_BYTES = 16 << 20;
+const MAX_ITEMS = 200; // of a list or dict
+const MAX_OPEN_PREVIEWS = 6; // files previewed without a click
 
-const pathOf = (run, key) => asked("/api/desk/file", { runId: run.runId, key });
+const pathOf = (run, key) => apiPath("/api/desk/file", { runId: run.runId, key });
 const nameOf = (file) => file.path.split("/").pop();
 
 function File({ run, file, open }) {
   const [shown, setShown] = useState(open);
-  const url = at(pathOf(run, file.key));
+  const url = nodeURL(pathOf(run, file.key));
   const pdf = /\.pdf$/i.test(file.path);
-  const seen = pdf
+  const previewable = pdf
     ? navigator.pdfViewerEnabled
     : isImage(file.path) || /\.([ct]sv|txt|md|markdown|html?|json|log|xml)$/i.test(file.path);
   return html`
@@ -29,7 +29,7 @@ function File({ run, file, open }) {
       <li>
         <span>${file.path} <small>${bytes(Number(file.size))}</small></span>
         ${
-          seen &&
+          previewable &&
           !shown &&
           html`
             <button class="link" aria-label=${`Show ${file.path}`} onClick=${() => setShown(true)}>
@@ -48,7 +48,7 @@ function File({ run, file, open }) {
       </li>
     </ul>
     ${
-      seen &&
+      previewable &&
       shown &&
       (pdf
         ? html`<iframe class="report" title=${file.path} src=${`${url}&pdf`}></iframe>`
@@ -59,15 +59,19 @@ function File({ run, file, open }) {
   `;
 }
 
-/** A table. All rows of a list of dicts can be downloaded; of a DataFrame, only the beginning is at hand. */
-function Rows({ run, name, data, table, references }) {
+/**
+ * A table. A list of dicts can be downloaded in full; for a DataFrame, only the first rows are
+ * available.
+ */
+function ResultTable({ run, name, data, table, references }) {
   const [href, setHref] = useState(null);
   useEffect(() => {
     if (!Array.isArray(data)) return undefined;
     const rows = data
       .map((row) => new Map(pairsOf(row)))
       .map((row) => table.columns.map((column) => row.get(column)));
-    const separator = (1.5).toLocaleString().includes(",") ? ";" : ","; // as the spreadsheets of that country expect it
+    // The separator that spreadsheets expect in this locale.
+    const separator = (1.5).toLocaleString().includes(",") ? ";" : ",";
     const url = URL.createObjectURL(
       new Blob([csvOf([table.columns, ...rows], references, separator)], { type: "text/csv" }),
     );
@@ -95,7 +99,7 @@ function Rows({ run, name, data, table, references }) {
 const filesOf = (data, references) =>
   data?.type === "ref" && references[data.index]?.files.length > 0 ? references[data.index] : null;
 
-/** Whether a value needs more than a line. */
+/** Returns whether a value needs more than one line. */
 function isLarge(data, references) {
   if (typeof data === "string") return data.includes("\n");
   return Boolean(
@@ -105,14 +109,14 @@ function isLarge(data, references) {
   );
 }
 
-function Part({ data, name, ...all }) {
-  const { run, references, open } = all;
-  const more = (n, what) =>
-    n > 0 && html`<p class="quiet">${count(n, `more ${what}`)} cannot be shown here.</p>`;
+function Part({ data, name, ...props }) {
+  const { run, references, open } = props;
+  const more = (n, noun) =>
+    n > 0 && html`<p class="quiet">${count(n, `more ${noun}`)} cannot be shown here.</p>`;
   const asset = filesOf(data, references);
   const table = tableIn(data);
-  const pairs = pairsOf(data)?.slice(0, LISTED);
-  const items = itemsOf(data)?.slice(0, LISTED);
+  const pairs = pairsOf(data)?.slice(0, MAX_ITEMS);
+  const items = itemsOf(data)?.slice(0, MAX_ITEMS);
   if (asset) {
     return html`
       ${asset.files.map(
@@ -125,7 +129,13 @@ function Part({ data, name, ...all }) {
   }
   if (table) {
     return html`
-      <${Rows} run=${run} name=${name} data=${data} table=${table} references=${references} />
+      <${ResultTable}
+        run=${run}
+        name=${name}
+        data=${data}
+        table=${table}
+        references=${references}
+      />
     `;
   }
   if (pairs?.length === 0 || items?.length === 0) {
@@ -151,20 +161,20 @@ function Part({ data, name, ...all }) {
         .map(
           ([key, part]) => html`
             <h3>${label(key)}</h3>
-            <${Part} ...${all} data=${part} name=${textOf(key, references)} />
+            <${Part} ...${props} data=${part} name=${textOf(key, references)} />
           `,
         )}
-      ${more(data.items.length / 2 - LISTED, "line")}
+      ${more(data.items.length / 2 - MAX_ITEMS, "line")}
     `;
   }
   if (items) {
     return html`
       ${
         isLarge(data, references)
-          ? items.map((item) => html`<${Part} ...${all} data=${item} name=${name} />`)
+          ? items.map((item) => html`<${Part} ...${props} data=${item} name=${name} />`)
           : html`<ul>${items.map((item) => html`<li>${textOf(item, references)}</li>`)}</ul>`
       }
-      ${more(itemsOf(data).length - LISTED, "line")}
+      ${more(itemsOf(data).length - MAX_ITEMS, "line")}
     `;
   }
   return typeof data === "string" && /^\s*#{1,3} \S/.test(data)
@@ -176,20 +186,20 @@ export function Result({ run }) {
   const { data, key, size, references } = run.result;
   const [loaded, setLoaded] = useState(key ? {} : { data });
   useEffect(() => {
-    if (key && size <= LOADABLE) {
+    if (key && size <= MAX_VALUE_BYTES) {
       get(pathOf(run, key)).then(
-        (all) => setLoaded({ data: all }),
+        (value) => setLoaded({ data: value }),
         (error) => setLoaded({ error }),
       );
     }
   }, [key]);
-  if (key && size > LOADABLE) {
+  if (key && size > MAX_VALUE_BYTES) {
     return html`
-      <p>The result is too large to be shown.</p>
+      <p>The result is too large to display.</p>
       <${File} run=${run} file=${{ path: `${run.target}.json`, key, size }} />
     `;
   }
-  if (loaded.error) return html`<p class="problem" role="alert">${plainly(loaded.error)}</p>`;
+  if (loaded.error) return html`<p class="problem" role="alert">${friendlyError(loaded.error)}</p>`;
   if (loaded.data === undefined) return html`<p class="quiet">Loading…</p>`;
   return (
     loaded.data !== null &&
@@ -199,28 +209,34 @@ export function Result({ run }) {
         run=${run}
         data=${loaded.data}
         references=${references}
-        open=${references.flatMap((r) => r.files).slice(0, OPEN)}
+        open=${references.flatMap((r) => r.files).slice(0, MAX_OPEN_PREVIEWS)}
       />
     `
   );
 }
 
-/** What the person has filled in. */
-export function Given({ run }) {
-  const shown = ({ data, key, references }) => {
+/** The values that the user submitted. */
+export function Inputs({ run }) {
+  const format = ({ data, key, references }) => {
     const files = references.flatMap((r) => r.files);
-    if (files.length === 0) return key ? "(too long to be shown)" : textOf(data, references);
+    if (files.length === 0) return key ? "(too long to display)" : textOf(data, references);
     return files.map(
       (file) => html`
-        <div><a href=${at(pathOf(run, file.key))} download=${nameOf(file)}>${file.path}</a></div>
+        <div>
+          <a href=${nodeURL(pathOf(run, file.key))} download=${nameOf(file)}>${file.path}</a>
+        </div>
       `,
     );
   };
-  const given = run.given.filter((value) => value.data?.type !== "default" && shown(value) !== "");
+  const inputs = run.given.filter(
+    (value) => value.data?.type !== "default" && format(value) !== "",
+  );
   return (
-    given.length > 0 &&
+    inputs.length > 0 &&
     html`
-      <dl>${given.map((value) => html`<dt>${title(value.name)}</dt><dd>${shown(value)}</dd>`)}</dl>
+      <dl>
+        ${inputs.map((value) => html`<dt>${title(value.name)}</dt><dd>${format(value)}</dd>`)}
+      </dl>
     `
   );
 }

@@ -4,32 +4,32 @@
 import { get, post } from "../api.js";
 import { html, signal, useEffect, useState } from "../view.js";
 
-const here = () => ({
+const parseLocation = () => ({
   name: decodeURIComponent(location.pathname.split("/").pop()),
   query: new URLSearchParams(location.search),
 });
 
-export const place = signal(here());
+export const route = signal(parseLocation());
 
 const token = location.hash.startsWith("#cflx_") ? location.hash.slice(1) : "";
-let link = place.value.query.get("link");
+let link = route.value.query.get("link");
 
 addEventListener("popstate", () => {
-  if (here().query.get("link") === link) place.value = here();
+  if (parseLocation().query.get("link") === link) route.value = parseLocation();
   else location.reload(); // this history entry belongs to another link, or to a login
 });
 
-/** Whether the person has come by a link, and not by a login. */
-export const byLink = Boolean(token || link);
+/** Whether the user arrived through a shared link instead of logging in. */
+export const viaLink = Boolean(token || link);
 
 /**
- * Exchanges the token in the URL for a cookie, and removes it so that a forwarded URL does not give
- * the link away. If the request fails, the URL stays, so that a reload can try again.
+ * Exchanges the token in the URL for a cookie, and removes it so that forwarding the URL does not
+ * leak the token. If the request fails, the URL is left unchanged, so that a reload can retry.
  */
 export async function openLink() {
   if (!token) return;
   ({ link } = await post("/api/open_link", { token }));
-  history.replaceState(null, "", address(place.value.name, Object.fromEntries(place.value.query)));
+  history.replaceState(null, "", viewURL(route.value.name, Object.fromEntries(route.value.query)));
 }
 
 function withQuery(path, query) {
@@ -37,51 +37,54 @@ function withQuery(path, query) {
   return text ? `${path}?${text}` : path;
 }
 
-/** The path of a request. */
-export const asked = (path, query = {}) => withQuery(path, { ...query, link });
+/** Returns the path of an API request. */
+export const apiPath = (path, query = {}) => withQuery(path, { ...query, link });
 
-/** The address of a view. */
-export const address = (name, query = {}) =>
+/** Returns the URL of a view. */
+export const viewURL = (name, query = {}) =>
   withQuery(`./${encodeURIComponent(name)}`, { ...query, link });
 
-export function go(to) {
+export function navigate(to) {
   history.pushState(null, "", to);
-  place.value = here();
+  route.value = parseLocation();
   scrollTo(0, 0);
 }
 
-/** A link to another view. The page stays, so that a form keeps what was filled in. */
-export function To({ to, children, ...rest }) {
-  const click = (event) => {
+/** A link to another view. It does not reload the page, so forms keep their input. */
+export function Link({ to, children, ...rest }) {
+  const onClick = (event) => {
     if (event.ctrlKey || event.metaKey || event.shiftKey) return;
     event.preventDefault();
-    go(to);
+    navigate(to);
   };
-  return html`<a href=${to} onClick=${click} ...${rest}>${children}</a>`;
+  return html`<a href=${to} onClick=${onClick} ...${rest}>${children}</a>`;
 }
 
-/** A document that is read again after pause(document) milliseconds, unless that is 0: { value, error }. A new version has it read at once. */
-export function useAsked(path, pause, version) {
-  const [found, setFound] = useState({});
+/**
+ * Polls a path and returns { value, error }. interval(value) returns the delay in milliseconds, or
+ * 0 to stop. Changing version triggers an immediate fetch.
+ */
+export function usePolling(path, interval, version) {
+  const [state, setState] = useState({});
   useEffect(() => {
     let timer = null;
-    let ended = false;
-    const look = async () => {
+    let canceled = false;
+    const poll = async () => {
       const next = await get(path).then(
         (value) => ({ value }),
         (error) => ({ error }),
       );
-      if (ended) return;
-      const passing = next.error && !(next.error.status >= 400 && next.error.status < 500);
-      setFound((old) => (passing ? { ...next, value: old.value } : next));
-      const wait = passing ? 3000 : next.value && pause(next.value);
-      if (wait) timer = setTimeout(look, document.hidden ? Math.max(wait, 10_000) : wait);
+      if (canceled) return;
+      const transient = next.error && !(next.error.status >= 400 && next.error.status < 500);
+      setState((old) => (transient ? { ...next, value: old.value } : next));
+      const delay = transient ? 3000 : next.value && interval(next.value);
+      if (delay) timer = setTimeout(poll, document.hidden ? Math.max(delay, 10_000) : delay);
     };
-    look();
+    poll();
     return () => {
-      ended = true;
+      canceled = true;
       clearTimeout(timer);
     };
   }, [path, version]);
-  return found;
+  return state;
 }

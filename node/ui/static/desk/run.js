@@ -1,62 +1,62 @@
-// A run at the desk: how it stands, what came out, and what went in.
+// A run at the desk: its status, result and inputs.
 
 import { post, rootPath } from "../api.js";
 import { html, useState } from "../view.js";
-import { To, asked, byLink, useAsked } from "./router.js";
-import { Given, Result } from "./result.js";
-import { STATES, isOver, plainly, when } from "./text.js";
+import { Inputs, Result } from "./result.js";
+import { Link, apiPath, usePolling, viaLink } from "./router.js";
+import { STATUS_LABELS, formatTime, friendlyError, isFinished } from "./text.js";
 
-const ADDRESS = "coflux-desk-mail";
+const EMAIL_STORAGE_KEY = "coflux-desk-mail";
 
 /** Returns the polling interval of a run. New runs are polled often, because many are short. */
 function intervals() {
   let followUps = 2; // warnings travel with the log, which can arrive after the result
   return (run) => {
-    if (!isOver(run.status)) return Date.now() - run.createdAt < 30_000 ? 700 : 3000;
+    if (!isFinished(run.status)) return Date.now() - run.createdAt < 30_000 ? 700 : 3000;
     return followUps-- > 0 ? 2000 : run.mailTo && 15_000;
   };
 }
 
-function Mail({ run, changed }) {
+function EmailForm({ run, onChange }) {
   const [problem, setProblem] = useState("");
-  const send = (event) => {
+  const onSubmit = (event) => {
     event.preventDefault();
     const to = event.target.elements.to.value.trim();
-    post(asked("/api/desk/mail"), { runId: run.runId, to, at: rootPath() }).then(
+    post(apiPath("/api/desk/mail"), { runId: run.runId, to, at: rootPath() }).then(
       () => {
         setProblem("");
-        changed();
-        localStorage.setItem(ADDRESS, to);
+        onChange();
+        localStorage.setItem(EMAIL_STORAGE_KEY, to);
       },
-      (error) => setProblem(plainly(error)),
+      (error) => setProblem(friendlyError(error)),
     );
   };
   return html`
-    <form onSubmit=${send}>
-      <label for="to">Your mail address</label>
-      <div class="beside-it">
+    <form onSubmit=${onSubmit}>
+      <label for="to">Your email address</label>
+      <div class="inline-row">
         <input
           id="to"
           type="email"
           autocomplete="email"
           required
-          defaultValue=${run.mailTo ?? localStorage.getItem(ADDRESS) ?? ""}
+          defaultValue=${run.mailTo ?? localStorage.getItem(EMAIL_STORAGE_KEY) ?? ""}
         />
-        <button>Tell me when it is done</button>
+        <button>Notify me when it is done</button>
       </div>
       <p class="problem" role="alert">${problem}</p>
-      <p class="good" role="status">${run.mailTo && `A mail will go to ${run.mailTo}.`}</p>
+      <p class="good" role="status">${run.mailTo && `An email will be sent to ${run.mailTo}.`}</p>
     </form>
   `;
 }
 
-function Standing({ run }) {
+function StatusDetails({ run }) {
   switch (run.status) {
     case "failed":
       return run.problem
         ? html`
           <p class="lines">${run.problem}</p>
-          <p class="quiet">If you need help, give this number: ${run.runId}</p>
+          <p class="quiet">If you need help, quote this reference: ${run.runId}</p>
         `
         : html`
           <p>
@@ -65,48 +65,49 @@ function Standing({ run }) {
               run.given.some((value) => value.references.length > 0) &&
               ", perhaps because a file is not as expected"
             }.
-            Ask the person who gave you the address, with this number: <b>${run.runId}</b>
+            Contact the person who sent you the link, and quote this reference:${" "}
+            <b>${run.runId}</b>
           </p>
         `;
     case "gone":
-      return html`<p>It is too long ago, so its result was removed.</p>`;
+      return html`<p>This run is too old, so its result was deleted.</p>`;
   }
   return (
-    !isOver(run.status) &&
+    !isFinished(run.status) &&
     html`
-      <progress aria-label=${STATES[run.status]}></progress>
+      <progress aria-label=${STATUS_LABELS[run.status]}></progress>
       <p>
-        You can close this page. It goes on, and you find it here
-        later${byLink && " in this browser"}.
+        You can close this page. The run will continue, and you can find it here
+        later${viaLink && " in this browser"}.
       </p>
     `
   );
 }
 
-/** back is the address of the form, if the person may still start the workflow. */
+/** back is the URL of the form, if the user can still start the workflow. */
 export function Run({ id, back }) {
   const [version, setVersion] = useState(0);
   const [problem, setProblem] = useState("");
-  const { value: run, error } = useAsked(
-    asked("/api/desk/run", { runId: id }),
+  const { value: run, error } = usePolling(
+    apiPath("/api/desk/run", { runId: id }),
     intervals(),
     version,
   );
-  const changed = () => setVersion((n) => n + 1);
+  const onChange = () => setVersion((n) => n + 1);
   const stop = () =>
-    confirm("Stop it? What it has done so far is not undone.") &&
-    post(asked("/api/desk/stop"), { runId: id }).then(changed, (refusal) =>
-      setProblem(plainly(refusal)),
+    confirm("Stop it? Work that is already done will not be undone.") &&
+    post(apiPath("/api/desk/stop"), { runId: id }).then(onChange, (failure) =>
+      setProblem(friendlyError(failure)),
     );
-  const over = run && isOver(run.status);
+  const finished = run && isFinished(run.status);
   return html`
-    ${error && html`<p class="away" role="alert">${plainly(error)}</p>`}
+    ${error && html`<p class="error-banner" role="alert">${friendlyError(error)}</p>`}
     ${
       run &&
       html`
         <div class=${`state ${run.status}`} role="status">
-          <h2>${STATES[run.status]}</h2>
-          <${Standing} run=${run} />
+          <h2>${STATUS_LABELS[run.status]}</h2>
+          <${StatusDetails} run=${run} />
         </div>
         ${
           run.warnings &&
@@ -117,26 +118,26 @@ export function Run({ id, back }) {
             </div>
           `
         }
-        ${!over && run.canMail && html`<${Mail} run=${run} changed=${changed} />`}
+        ${!finished && run.canMail && html`<${EmailForm} run=${run} onChange=${onChange} />`}
         ${
           run.mailFailed &&
-          html`<p class="problem">The mail to ${run.mailTo} could not be sent yet.</p>`
+          html`<p class="problem">The email to ${run.mailTo} could not be sent yet.</p>`
         }
         ${run.result && html`<${Result} run=${run} />`}
-        <h2>Started on ${when(run.createdAt)}</h2>
-        <${Given} run=${run} />
+        <h2>Started on ${formatTime(run.createdAt)}</h2>
+        <${Inputs} run=${run} />
       `
     }
-    <p class="beside-it">
+    <p class="inline-row">
       ${
         back &&
         html`
-          <${To} class="button" to=${back}>
+          <${Link} class="button" to=${back}>
             ${run?.status === "failed" ? "Change something and try again" : "Back to the form"}
           <//>
         `
       }
-      ${run && !over && html`<button onClick=${stop}>Stop it</button>`}
+      ${run && !finished && html`<button onClick=${stop}>Stop it</button>`}
     </p>
     <p class="problem" role="alert">${problem}</p>
   `;

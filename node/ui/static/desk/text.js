@@ -1,22 +1,25 @@
-// What a workflow says about itself, in the words of people who do not program.
+// Turns docstrings, schemas and errors into text for non-programmers.
 
-import { encode, kindOf } from "../fields.js";
-import { readDate } from "../locale-input.js";
+import { encode, fieldForSchema } from "../fields.js";
+import { parseDate } from "../locale-input.js";
 
-/** monthly_report as "Monthly report". */
+/** Converts monthly_report to "Monthly report". */
 export function title(name) {
   const words = name.replace(/[_-]+/g, " ").trim();
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-/** The part of an address that names a workflow. */
+/** Returns the URL segment for a workflow name. */
 export const slug = (name) => name.replaceAll("_", "-");
 
-const HEADING = /^(args|arguments|parameters|params):?$/i;
-const FOR_PROGRAMMERS = /^(returns?|yields?|raises):?$/i;
+const PARAMS_SECTION = /^(args|arguments|parameters|params):?$/i;
+const SKIPPED_SECTION = /^(returns?|yields?|raises):?$/i;
 
-/** Takes a docstring apart: { text, fields }, with the help of each parameter by its name. It reads the styles of Google, numpy and Sphinx, and "name: help". */
-export function helpOf(docstring, names) {
+/**
+ * Splits a docstring into { text, fields }, where fields maps parameter names to their help.
+ * Supports the Google, NumPy and Sphinx styles, and "name: help".
+ */
+export function parseDocstring(docstring, names) {
   const fields = new Map();
   const rest = [];
   const lines = (docstring ?? "").split("\n");
@@ -24,25 +27,26 @@ export function helpOf(docstring, names) {
   const underlined = (i) => /^\s*-{3,}\s*$/.test(lines[i + 1] ?? "");
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i].trim();
-    const [, name, gap, said] =
+    const [, name, gap, description] =
       line.match(/^(?::param +(?:[^:]* )?|[-*] +)?`?(\w+)`?(?: *\([^)]*\))?( *):(.*)$/) ?? [];
     const numpy = underlined(i);
-    if (HEADING.test(line)) {
+    if (PARAMS_SECTION.test(line)) {
       if (numpy) i++;
-    } else if (FOR_PROGRAMMERS.test(line) && numpy) {
+    } else if (SKIPPED_SECTION.test(line) && numpy) {
       for (i++; i + 1 < lines.length && !underlined(i + 1);) i++;
     } else if (
       names.includes(name) ||
-      FOR_PROGRAMMERS.test(line) ||
+      SKIPPED_SECTION.test(line) ||
       /^:(type|rtype|returns?|raises)\b/.test(line)
     ) {
       const parts = [];
       for (const depth = indent(lines[i]); indent(lines[i + 1] ?? "") > depth;) {
         parts.push(lines[++i].trim());
       }
+      // In NumPy style, the type follows the colon.
       if (names.includes(name)) {
-        fields.set(name, [gap && parts.length > 0 ? "" : said, ...parts].join(" ").trim());
-      } // numpy has the type there
+        fields.set(name, [gap && parts.length > 0 ? "" : description, ...parts].join(" ").trim());
+      }
     } else {
       rest.push(lines[i]);
     }
@@ -50,46 +54,56 @@ export function helpOf(docstring, names) {
   return { text: rest.join("\n").trim(), fields };
 }
 
-const FILE = "a file";
+const FILE_TITLE = "a file";
 
-/** The schema without the alternative null. */
-function besidesNull(schema) {
+/** Returns the schema without its null alternative. */
+function withoutNull(schema) {
   const { anyOf, ...outer } = schema ?? {};
-  const some = anyOf?.filter((one) => one.type !== "null");
-  return some?.length === 1 ? { ...some[0], ...outer, nullable: anyOf.length > 1 } : (schema ?? {});
+  const nonNull = anyOf?.filter((option) => option.type !== "null");
+  return nonNull?.length === 1
+    ? { ...nonNull[0], ...outer, nullable: anyOf.length > 1 }
+    : (schema ?? {});
 }
 
-/** How a parameter is filled in. kind is files, lines (a list, an item in each line), decimal, or one of kindOf. */
+/**
+ * Describes the field for a parameter. kind is files, lines (a list with one item per line),
+ * decimal, or a kind from fieldForSchema.
+ */
 export function fieldOf(schema) {
-  const s = besidesNull(schema);
-  const item = s.type === "array" && s.items ? besidesNull(s.items) : null;
+  const s = withoutNull(schema);
+  const item = s.type === "array" && s.items ? withoutNull(s.items) : null;
   const common = { schema: s, nullable: s.nullable };
-  if (s.title === FILE || item?.title === FILE) {
-    return { ...common, kind: "files", many: item !== null, endings: (item ?? s).endings ?? [] };
+  if (s.title === FILE_TITLE || item?.title === FILE_TITLE) {
+    return {
+      ...common,
+      kind: "files",
+      multiple: item !== null,
+      endings: (item ?? s).endings ?? [],
+    };
   }
   if (s.title === "a decimal number") return { ...common, kind: "decimal" };
   if (s.title?.startsWith("a date and time")) {
-    return { ...common, kind: "text", type: "datetime-local", asTyped: true };
+    return { ...common, kind: "text", type: "datetime-local", verbatim: true };
   }
-  const each = item && fieldOf(item);
-  if (["text", "number", "decimal", "choice"].includes(each?.kind)) {
-    return { ...common, kind: "lines", each };
+  const itemField = item && fieldOf(item);
+  if (["text", "number", "decimal", "choice"].includes(itemField?.kind)) {
+    return { ...common, kind: "lines", itemField };
   }
-  return { ...kindOf(s.choices ? { enum: s.choices } : s), ...common };
+  return { ...fieldForSchema(s.choices ? { enum: s.choices } : s), ...common };
 }
 
 const number = (value) => value?.text ?? value;
 
-/** The sentences that say what a field takes. */
-export function hintsOf({ kind, whole, endings, each, schema: s }) {
-  const [least, most] = [
+/** Returns the hint that describes what a field accepts. */
+export function hintsOf({ kind, integer, endings, itemField, schema: s }) {
+  const [min, max] = [
     number(s.minimum ?? s.minLength ?? s.minItems),
     number(s.maximum ?? s.maxLength ?? s.maxItems),
   ];
   const range =
-    least !== undefined && most !== undefined
-      ? [`from ${least} to ${most}`]
-      : [least !== undefined && `at least ${least}`, most !== undefined && `at most ${most}`];
+    min !== undefined && max !== undefined
+      ? [`from ${min} to ${max}`]
+      : [min !== undefined && `at least ${min}`, max !== undefined && `at most ${max}`];
   const limits = [
     ...range,
     s.exclusiveMinimum !== undefined && `more than ${number(s.exclusiveMinimum)}`,
@@ -97,21 +111,22 @@ export function hintsOf({ kind, whole, endings, each, schema: s }) {
   ]
     .filter(Boolean)
     .join(" and ");
-  const counted = (what) =>
-    limits && `${limits.charAt(0).toUpperCase()}${limits.slice(1)} ${what}.`;
+  const limitHint = (unit) =>
+    limits && `${limits.charAt(0).toUpperCase()}${limits.slice(1)} ${unit}.`;
   const hints =
     {
       number: [
-        `${s.title ? title(s.title) : whole ? "A whole number" : "A number"}${limits && `, ${limits}`}.`,
+        `${s.title ? title(s.title) : integer ? "A whole number" : "A number"}${limits && `, ${limits}`}.`,
       ],
       decimal: [`A number${limits && `, ${limits}`}.`],
-      text: [counted("characters")],
-      files: [endings?.length > 0 && `Takes ${endings.join(", ")}.`, counted("files")],
+      text: [limitHint("characters")],
+      files: [endings?.length > 0 && `Accepts ${endings.join(", ")}.`, limitHint("files")],
       lines: [
-        "One in each line.",
-        each?.texts && `Each is one of: ${each.texts.map((text) => JSON.parse(text)).join(", ")}.`,
-        each?.type === "date" && "Write days like 2026-12-31 or 31.12.2026.",
-        counted("lines"),
+        "One per line.",
+        itemField?.choices &&
+          `Each is one of: ${itemField.choices.map((text) => JSON.parse(text)).join(", ")}.`,
+        itemField?.type === "date" && "Write dates like 2026-12-31 or 31.12.2026.",
+        limitHint("lines"),
       ],
       json: [
         s.type &&
@@ -123,67 +138,75 @@ export function hintsOf({ kind, whole, endings, each, schema: s }) {
     .join(" ");
 }
 
-/** The JSON text of what was typed. It throws a sentence if that is not what the field takes. start is what the field began with. */
-export function read(field, text, start = "") {
+/**
+ * Converts a field's text to JSON, and throws a user-facing error if it is invalid. initial is the
+ * field's initial text.
+ */
+export function encodeInput(field, text, initial = "") {
   if (field.kind === "lines") {
     return `[${text
       .split("\n")
       .map((line) => line.trim())
       .filter(Boolean)
-      .map((line) => readLine(field.each, line, start.split("\n")))
+      .map((line) => encodeLine(field.itemField, line, initial.split("\n")))
       .join(",")}]`;
   }
-  if (field.asTyped) return JSON.stringify(text);
+  if (field.verbatim) return JSON.stringify(text);
   return encode(
     ["number", "decimal"].includes(field.kind)
       ? { ...field, kind: "number", nullable: false }
       : field,
     text,
-    start,
+    initial,
   );
 }
 
-function readLine(field, line, defaults) {
+function encodeLine(field, line, defaults) {
   if (field.kind === "choice") {
-    return field.texts.find((text) => String(JSON.parse(text)) === line) ?? JSON.stringify(line);
+    return field.choices.find((text) => String(JSON.parse(text)) === line) ?? JSON.stringify(line);
   }
   return field.type === "date"
-    ? JSON.stringify(readDate(line))
-    : read(field, line, defaults.includes(line) ? line : "");
+    ? JSON.stringify(parseDate(line))
+    : encodeInput(field, line, defaults.includes(line) ? line : "");
 }
 
-/** A sentence of the node as the desk says it. */
-export function plainly({ status, code, message, hint }) {
+/** Rewords an API error for the desk. */
+export function friendlyError({ status, code, message, hint }) {
   if (status === 0 || status === 502 || status === 504) {
     return "There is no connection right now. Try again in a moment.";
   }
   if (code === "disk_full" || status === 507) {
-    return "There is no room left to keep this. Tell the person who gave you the address.";
+    return "There is not enough storage space. Contact the person who sent you the link.";
   }
   if (status >= 500 || code === "upgrade_needed") {
-    return "This does not work right now. Try again in a moment, or tell the person who gave you the address.";
+    return (
+      "This is not available right now. " +
+      "Try again in a moment, or contact the person who sent you the link."
+    );
   }
   const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
-  const about = message.match(/^the argument \w+(\S*) of \S+ (.*)$/s);
-  if (about) {
-    return sentence(`${about[1] ? "a part of this" : "this"} ${about[2].replace(" or null", "")}`);
+  const argument = message.match(/^the argument \w+(\S*) of \S+ (.*)$/s);
+  if (argument) {
+    return sentence(
+      `${argument[1] ? "part of this" : "this"} ${argument[2].replace(" or null", "")}`,
+    );
   }
   return [message, !hint?.startsWith("it is ") && hint].filter(Boolean).map(sentence).join(" ");
 }
 
-/** How a run stands. */
-export const STATES = {
+/** The label of each run status. */
+export const STATUS_LABELS = {
   queued: "Waiting for its turn",
   running: "Working on it",
-  waiting: "Waiting for somebody to answer a question",
+  waiting: "Waiting for someone to answer a question",
   completed: "Done",
   failed: "It did not work",
   cancelled: "Stopped",
-  gone: "No longer kept",
+  gone: "No longer available",
   unavailable: "Cannot be shown right now",
 };
 
-export const isOver = (status) => !["queued", "running", "waiting"].includes(status);
+export const isFinished = (status) => !["queued", "running", "waiting"].includes(status);
 
-export const when = (ms) =>
+export const formatTime = (ms) =>
   new Date(Number(ms)).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });

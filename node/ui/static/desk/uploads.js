@@ -1,12 +1,13 @@
-// The place for the files of a parameter. They are sent as soon as they are chosen, one after the other, and the browser reads them from its disk.
+// The drop zone for a file parameter. Files are uploaded one at a time as soon as they are
+// selected, and the browser streams them from disk.
 
-import { Refusal, at } from "../api.js";
+import { APIError, nodeURL } from "../api.js";
 import { bytes } from "../format.js";
 import { html, signal, useState } from "../view.js";
-import { asked } from "./router.js";
-import { plainly } from "./text.js";
+import { apiPath } from "./router.js";
+import { friendlyError } from "./text.js";
 
-const LARGEST = 5 * 2 ** 30;
+const MAX_FILE_BYTES = 5 * 2 ** 30;
 const MAX_NAME_BYTES = 255;
 
 let queue = Promise.resolve();
@@ -15,27 +16,32 @@ addEventListener("beforeunload", (event) => {
   if (unfinished > 0) event.preventDefault();
 });
 
-/** A file on its way. asset is set once it has arrived, problem if it cannot, and done resolves in both cases. retryable: the problem may pass. */
+/**
+ * A file upload. asset is set on success and problem on failure; done resolves in both cases.
+ * retryable means that the failure may be temporary.
+ */
 class Upload {
   sent = signal(0);
   asset = signal("");
   problem = signal("");
 
-  constructor(file, endings, workspace) {
+  constructor(file, extensions, workspace) {
     Object.assign(this, { file, workspace });
-    if (endings.length > 0 && !endings.some((ending) => file.name.toLowerCase().endsWith(ending))) {
-      this.problem.value = `This kind of file does not fit. Choose one that ends with ${endings.join(" or ")}.`;
-    } else if (file.size > LARGEST) {
-      this.problem.value = `This file is too large. The most is ${bytes(LARGEST)}.`;
+    if (
+      extensions.length > 0 &&
+      !extensions.some((extension) => file.name.toLowerCase().endsWith(extension))
+    ) {
+      this.problem.value = `This file type is not accepted. Choose one that ends with ${extensions.join(" or ")}.`;
+    } else if (file.size > MAX_FILE_BYTES) {
+      this.problem.value = `This file is too large. The maximum is ${bytes(MAX_FILE_BYTES)}.`;
     } else if (new TextEncoder().encode(file.name.normalize()).length > MAX_NAME_BYTES) {
-      this.problem.value =
-        "The name of this file is too long. Give it a shorter name, and choose it again.";
+      this.problem.value = "The file name is too long. Rename the file and choose it again.";
     } else {
-      this.begin();
+      this.enqueue();
     }
   }
 
-  begin() {
+  enqueue() {
     this.problem.value = "";
     this.sent.value = 0;
     unfinished++;
@@ -47,11 +53,12 @@ class Upload {
   }
 
   send() {
-    const request = (this.request = new XMLHttpRequest()); // fetch tells no progress
+    // Fetch does not report upload progress.
+    const request = (this.request = new XMLHttpRequest());
     request.open(
       "PUT",
-      at(
-        asked("/api/upload_file", {
+      nodeURL(
+        apiPath("/api/upload_file", {
           workspaceId: this.workspace,
           name: this.file.name.normalize(),
         }),
@@ -69,12 +76,13 @@ class Upload {
           this.asset.value = response.asset;
         } else if (status === 0) {
           this.problem.value =
-            "It could not be sent. The connection may be lost, or this is a folder, or the file has changed since you chose it.";
+            "The upload failed. The connection may have been lost, this may be a folder, " +
+            "or the file may have changed since you chose it.";
         } else {
           this.problem.value =
             status === 413
-              ? "This file is too large to be sent here."
-              : plainly(new Refusal(status, response ?? {}));
+              ? "This file is too large to upload here."
+              : friendlyError(new APIError(status, response ?? {}));
         }
         resolve();
       };
@@ -95,7 +103,7 @@ function Row({ upload, remove }) {
     asset: { value: asset },
     problem: { value: problem },
   } = upload;
-  const moving = !asset && !problem;
+  const uploading = !asset && !problem;
   return html`
     <li>
       <span>
@@ -104,10 +112,10 @@ function Row({ upload, remove }) {
           ${
             asset
               ? `${bytes(size)}, sent`
-              : !moving
+              : !uploading
                 ? bytes(size)
                 : sent >= size
-                  ? "Being stored…"
+                  ? "Saving…"
                   : `${bytes(sent)} of ${bytes(size)}`
           }
         </small>
@@ -115,13 +123,15 @@ function Row({ upload, remove }) {
       ${
         problem &&
         upload.done &&
-        html`<button type="button" class="link" onClick=${() => upload.begin()}>Try again</button>`
+        html`
+          <button type="button" class="link" onClick=${() => upload.enqueue()}>Try again</button>
+        `
       }
       <button type="button" class="link" aria-label=${`Remove ${name}`} onClick=${remove}>
         Remove
       </button>
       ${
-        moving &&
+        uploading &&
         html`<progress aria-label=${`Sending ${name}`} max=${size || 1} value=${sent}></progress>`
       }
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
@@ -129,43 +139,50 @@ function Row({ upload, remove }) {
   `;
 }
 
-/** chosen is a signal with the uploads; say shows a problem at the field. */
-export function Uploads({ id, field: { many, endings }, workspace, chosen, describedby, say }) {
-  const [over, setOver] = useState(false);
+/** selection is a signal that holds the uploads. setError shows an error next to the field. */
+export function Uploads({
+  id,
+  field: { multiple, endings: extensions },
+  workspace,
+  selection,
+  describedBy,
+  setError,
+}) {
+  const [dragging, setDragging] = useState(false);
   const add = (files) => {
     if (files.length === 0) return;
-    say(files.length > 1 && !many ? "Only one file fits here." : "");
-    if (files.length > 1 && !many) return;
-    if (!many) chosen.value[0]?.remove();
-    chosen.value = [
-      ...(many ? chosen.value : []),
-      ...files.map((file) => new Upload(file, endings, workspace)),
+    setError(files.length > 1 && !multiple ? "Only one file is allowed here." : "");
+    if (files.length > 1 && !multiple) return;
+    if (!multiple) selection.value[0]?.remove();
+    selection.value = [
+      ...(multiple ? selection.value : []),
+      ...files.map((file) => new Upload(file, extensions, workspace)),
     ];
   };
   const remove = (upload) => {
     upload.remove();
-    chosen.value = chosen.value.filter((other) => other !== upload);
+    selection.value = selection.value.filter((other) => other !== upload);
     document.getElementById(id).focus();
   };
-  const drop = (event) => {
+  const onDrop = (event) => {
     event.preventDefault();
-    setOver(false);
+    setDragging(false);
     add([...event.dataTransfer.files]);
   };
   return html`
     <div
-      class=${over ? "drop over" : "drop"}
-      onDragOver=${() => setOver(true)}
-      onDragLeave=${() => setOver(false)}
-      onDrop=${drop}
+      class=${dragging ? "drop over" : "drop"}
+      onDragOver=${() => setDragging(true)}
+      onDragLeave=${() => setDragging(false)}
+      onDrop=${onDrop}
     >
-      <b>Choose ${many ? "files" : "a file"}</b> or drag ${many ? "them" : "it"} here
+      <b>Choose ${multiple ? "files" : "a file"}</b> or drag ${multiple ? "them" : "it"} here
       <input
         id=${id}
         type="file"
-        multiple=${many}
-        accept=${endings.join() || null}
-        aria-describedby=${describedby}
+        multiple=${multiple}
+        accept=${extensions.join() || null}
+        aria-describedby=${describedBy}
         onChange=${({ target }) => {
           add([...target.files]);
           target.value = "";
@@ -173,10 +190,10 @@ export function Uploads({ id, field: { many, endings }, workspace, chosen, descr
       />
     </div>
     ${
-      chosen.value.length > 0 &&
+      selection.value.length > 0 &&
       html`
         <ul class="rows">
-          ${chosen.value.map(
+          ${selection.value.map(
             (upload) => html`
               <${Row} key=${upload} upload=${upload} remove=${() => remove(upload)} />
             `,

@@ -1,8 +1,8 @@
-// Values as people write them, not as Python does.
+// Formats values for non-programmers instead of in Python syntax.
 
-import { Exact } from "../api.js";
+import { ExactNumber } from "../api.js";
 
-/** The pairs of a dict, the items of a list, tuple or set; null for anything else. */
+/** Return the pairs of a dict and the items of a list, tuple or set, or null for other values. */
 export const pairsOf = (data) =>
   data?.type === "dict"
     ? Array.from({ length: data.items.length / 2 }, (_, i) => data.items.slice(2 * i, 2 * i + 2))
@@ -11,17 +11,16 @@ export const itemsOf = (data) =>
   Array.isArray(data) ? data : ["tuple", "set"].includes(data?.type) ? data.items : null;
 
 /** Rounds to the 15 digits that spreadsheets show, so that 0.1 + 0.2 is 0.3. */
-const withoutNoise = (number) =>
-  Math.abs(number) < 1e13 ? Number(number.toPrecision(15)) : number;
+const roundFloat = (number) => (Math.abs(number) < 1e13 ? Number(number.toPrecision(15)) : number);
 
-/** A value in one line. */
+/** Formats a value on one line. */
 export function textOf(data, references) {
   if (data === null || data === undefined) return "";
   if (typeof data === "boolean") return data ? "yes" : "no";
-  if (data instanceof Exact) {
+  if (data instanceof ExactNumber) {
     return /^-?\d\.\d{15,16}e-\d+$/.test(data.text) ? textOf(Number(data.text)) : data.text;
   }
-  if (typeof data === "number") return String(withoutNoise(data));
+  if (typeof data === "number") return String(roundFloat(data));
   if (typeof data !== "object") return String(data);
   if (itemsOf(data)) {
     return itemsOf(data)
@@ -43,11 +42,11 @@ export function textOf(data, references) {
   );
 }
 
-/** Rows as a file for spreadsheets, which take a text that begins like a formula for one. */
+/** Formats rows as CSV. Strings that spreadsheets would treat as formulas are escaped. */
 export function csvOf(rows, references, separator) {
   const cell = (value) => {
     let text = textOf(value, references);
-    if (typeof value === "number" || value instanceof Exact || value?.type === "decimal") {
+    if (typeof value === "number" || value instanceof ExactNumber || value?.type === "decimal") {
       return separator === ";" ? text.replace(".", ",") : text;
     }
     if (/^[-+=@\t\r]/.test(text)) text = `'${text}`;

@@ -1,84 +1,86 @@
-// What a run prints and logs, as it arrives: of the selected step, or of all. It stands below the steps, or on a page of its own.
+// The live output of a run, for the selected step or all steps. It is shown below the steps or on
+// its own page.
 
+import { count, timestamp } from "../format.js";
 import { href } from "../router.js";
-import { clock, count } from "../format.js";
 import { html, useEffect, useRef, useState } from "../view.js";
 import { Rows } from "./rows.js";
 import { Source } from "./source.js";
 
-const TYPING = 250; // ms in which a person types the next letter
+const DEBOUNCE = 250; // ms to wait for the next keystroke
 
 /**
- * model names the steps, item is the selected one. wanted is what is shown, { q, level, steps, line }, and want({ ... }) changes it; without them the log
- * keeps that itself.
+ * model provides the step names, and item is the selected step. view is { q, level, steps, line },
+ * and onViewChange({ ... }) updates it. Without these two props, the component keeps that state
+ * itself.
  */
-export function Log({ run, model, item, wanted, want }) {
-  const [own, setOwn] = useState({});
+export function Log({ run, model, item, view, onViewChange }) {
+  const [localView, setLocalView] = useState({});
   const {
     q = "",
     level = "0",
     line = "",
-    every = false,
-    steps = item && item !== model.root && !every ? String(item.key) : "",
-  } = wanted ?? own;
-  const change = want ?? ((changes) => setOwn((before) => ({ ...before, ...changes })));
+    allSteps = false,
+    steps = item && item !== model.root && !allSteps ? String(item.key) : "",
+  } = view ?? localView;
+  const change = onViewChange ?? ((changes) => setLocalView((old) => ({ ...old, ...changes })));
   const scroller = useRef(null);
   const rows = useRef(null);
-  const ends = useRef([]); // what leads to the first line, and to the newest one
-  const shown = useRef({}); // { source, key } of what is shown
-  const [{ follows, selected }, setState] = useState({ follows: true, selected: 0 });
+  const jumps = useRef([]); // functions that jump to the first and the newest line
+  const active = useRef({}); // { source, key } currently displayed
+  const [{ following, selected }, setState] = useState({ following: true, selected: 0 });
   const [, setVersion] = useState(0);
   useEffect(() => {
     rows.current = new Rows(scroller.current, {
-      told: setState,
+      onStateChange: setState,
       name: (step) => model.steps.get(step)?.name ?? "",
-      address: ({ at, id }) => href("log", [run], { line: `${at}-${id}` }),
-      go: (end) => ends.current[end ? 1 : 0](),
+      lineURL: ({ at, id }) => href("log", [run], { line: `${at}-${id}` }),
+      jump: (toEnd) => jumps.current[toEnd ? 1 : 0](),
     });
     return () => {
-      rows.current.end();
-      shown.current.source?.end();
-      shown.current = {};
+      rows.current.dispose();
+      active.current.source?.dispose();
+      active.current = {};
     };
   }, [run, model]);
   useEffect(() => {
     const key = JSON.stringify([run, steps, level, q]);
     const [at, id = ""] = line.split("-");
-    const { source: before, key: keyBefore } = shown.current;
+    const { source: previous, key: previousKey } = active.current;
     if (
-      before &&
-      key === keyBefore &&
-      (line ? id && before.lines.some((l) => l.id === id) : before.newest)
+      previous &&
+      key === previousKey &&
+      (line ? id && previous.lines.some((l) => l.id === id) : previous.atNewest)
     ) {
-      if (line) rows.current.point(id); // it is there already
+      if (line) rows.current.selectLine(id); // the line is already loaded
       return undefined;
     }
-    const begin = () => {
-      before?.end();
+    const load = () => {
+      previous?.dispose();
       const source = new Source(
         run,
         { steps, level: Number(level), text: q },
         line ? Number(at) || 0 : null,
         {
-          over: () => model.root?.over,
-          changed: () => {
-            rows.current.soon();
+          finished: () => model.root?.finished,
+          onChange: () => {
+            rows.current.scheduleDraw();
             setVersion((n) => n + 1);
           },
         },
       );
-      shown.current = { source, key };
+      active.current = { source, key };
       rows.current.show(source, line ? { at: Number(at) || 0, id } : null);
     };
-    if (!before) {
-      begin();
+    if (!previous) {
+      load();
       return undefined;
     }
-    const timer = setTimeout(begin, TYPING);
+    const timer = setTimeout(load, DEBOUNCE);
     return () => clearTimeout(timer);
   }, [run, model, steps, level, q, line]);
   useEffect(() => {
-    const press = (event) => {
+    const onKeyDown = (event) => {
       if (
         event.ctrlKey ||
         event.metaKey ||
@@ -92,37 +94,45 @@ export function Log({ run, model, item, wanted, want }) {
       event.preventDefault();
       target.focus();
     };
-    addEventListener("keydown", press);
-    return () => removeEventListener("keydown", press);
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
   }, []);
-  const { source } = shown.current;
-  const newest = () => {
+  const { source } = active.current;
+  const jumpToNewest = () => {
     if (line) change({ line: "" });
-    rows.current.bottom();
+    rows.current.scrollToBottom();
   };
-  const first = () => {
+  const jumpToFirst = () => {
     location.hash = href("log", [run], { steps, q, level: level === "0" ? "" : level, line: "0" });
   };
-  ends.current = [first, newest];
+  jumps.current = [jumpToFirst, jumpToNewest];
   return html`
-    <section class=${`log-pane ${want ? "whole" : ""}`} aria-label="Output">
+    <section class=${`log-pane ${onViewChange ? "whole" : ""}`} aria-label="Output">
       <div class="strip">
         <b>Output</b>
         ${
-          !want &&
+          !onViewChange &&
           item &&
           item !== model.root &&
           html`
-            <button class="chip" aria-pressed=${!every} onClick=${() => change({ every: false })}>
+            <button
+              class="chip"
+              aria-pressed=${!allSteps}
+              onClick=${() => change({ allSteps: false })}
+            >
               ${item.name}
             </button>
-            <button class="chip" aria-pressed=${every} onClick=${() => change({ every: true })}>
+            <button
+              class="chip"
+              aria-pressed=${allSteps}
+              onClick=${() => change({ allSteps: true })}
+            >
               All steps
             </button>
           `
         }
         ${
-          want &&
+          onViewChange &&
           steps &&
           html`
             <button
@@ -141,9 +151,9 @@ export function Log({ run, model, item, wanted, want }) {
             <span class="quiet" role="status">
               ${count(selected, "line")}${" "}
               selected${
-                source?.more &&
+                source?.hasEarlier &&
                 selected === source.lines.length &&
-                ": all that are loaded, not the earlier ones"
+                " (loaded lines only, not earlier ones)"
               }
             </span>
             <button onClick=${() => document.execCommand("copy")}>Copy</button>
@@ -169,27 +179,27 @@ export function Log({ run, model, item, wanted, want }) {
             onInput=${(e) => change({ q: e.target.value })}
           />
           <button
-            aria-pressed=${follows}
-            onClick=${newest}
-            title="Keeps the newest line in view, until you scroll up"
+            aria-pressed=${following}
+            onClick=${jumpToNewest}
+            title="Keep the newest line in view until you scroll up"
           >
-            ${follows ? "Following" : "Follow"}
+            ${following ? "Following" : "Follow"}
           </button>
           <a
             class="button"
             download
-            href=${`logs/text?${source?.selects ?? ""}`}
-            title="All lines of this selection as a text file"
+            href=${`logs/text?${source?.filterParams ?? ""}`}
+            title="Download all matching lines as a text file"
           >
             Download
           </a>
           ${
-            !want &&
+            !onViewChange &&
             html`
               <a
                 class="button"
                 href=${href("log", [run], { steps, q, level: level === "0" ? "" : level })}
-                title="Shows the output on a page of its own"
+                title="Open the output on its own page"
               >
                 Enlarge
               </a>
@@ -198,10 +208,10 @@ export function Log({ run, model, item, wanted, want }) {
         </span>
       </div>
       <div class="log-lines" ref=${scroller} role="log" tabindex="0">
-        <p class="quiet earlier" hidden=${!source?.more || source.lines.length === 0}>
+        <p class="quiet earlier" hidden=${!source?.hasEarlier || source.lines.length === 0}>
           ${
             source?.reached
-              ? `Searching. Nothing more since ${clock(source.reached)}…`
+              ? `Searching. No more matches since ${timestamp(source.reached)}…`
               : "Earlier lines"
           }
         </p>
@@ -210,27 +220,30 @@ export function Log({ run, model, item, wanted, want }) {
           class=${source?.problem ? "problem" : "quiet"}
           hidden=${source?.lines.length > 0 && !source.problem}
         >
-          ${source && silence(source, Boolean(q || steps || level !== "0"), model.root?.over)}
+          ${
+            source &&
+            emptyMessage(source, Boolean(q || steps || level !== "0"), model.root?.finished)
+          }
         </p>
       </div>
     </section>
   `;
 }
 
-/** What is said where no lines are. */
-function silence(source, filtered, over) {
+/** Returns the message to show when there are no lines. */
+function emptyMessage(source, filtered, finished) {
   if (source.problem) return source.problem;
-  if (source.more && source.reached) {
-    return `Searching. Nothing of this was printed since ${clock(source.reached)}…`;
+  if (source.hasEarlier && source.reached) {
+    return `Searching. No matches since ${timestamp(source.reached)}…`;
   }
-  if (source.more || !source.begun) return source.query.grep ? "Searching…" : "Loading…";
-  if (source.silent) {
-    return `Nothing was found, but ${count(source.silent, "node does", "nodes do")} not answer, and may have lines.`;
+  if (source.hasEarlier || !source.loaded) return source.query.grep ? "Searching…" : "Loading…";
+  if (source.unreachable) {
+    return `Nothing was found, but ${count(source.unreachable, "node is", "nodes are")} not responding and may have output.`;
   }
-  return `Nothing ${filtered ? "of this " : ""}was printed${over ? "" : " yet"}.`;
+  return `No ${filtered ? "matching " : ""}output${finished ? "" : " yet"}.`;
 }
 
-/** The name of a step by its number, or of equal ones by NUMBER/MODULE/TARGET. */
+/** Returns the name of a step (NUMBER) or a group of steps (NUMBER/MODULE/TARGET). */
 function titleOf(model, steps) {
   const [number, , ...target] = steps.split("/");
   return target.join("/") || `${model.steps.get(Number(number))?.name ?? "step"} ${number}`;

@@ -1,87 +1,93 @@
-// Draws the lines of a log, only those in sight, and has people select whole lines, also more than are drawn.
+// A virtualized list of log lines. It implements line selection itself, so that a selection can
+// extend beyond the rendered lines.
 
-import { Pool, put } from "../run/pool.js";
-import { clock, visible } from "../format.js";
-import { coloured, plain } from "./ansi.js";
+import { escapeInvisible, timestamp } from "../format.js";
+import { Pool, setIfChanged } from "../run/pool.js";
+import { parseColors, stripColors } from "./ansi.js";
 
 const LEVELS = ["debug", "stdout", "info", "stderr", "warn", "error"];
 const HEIGHT = 19;
-const NEAR = 100 * HEIGHT; // so far from an end, the lines behind it are read
+const PREFETCH_DISTANCE = 100 * HEIGHT; // load more lines when this close to either end
 
 export class Rows {
   source = null;
   #frame = 0;
-  #first = 0; // the number of the first line when it was drawn
-  #follows = true;
-  #selected = null; // { from, to }: numbers of lines, in the order in which they were chosen
-  #ends = new AbortController();
+  #first = 0; // number of the first line at the last draw
+  #following = true;
+  #selected = null; // { from, to }: line numbers, in selection order
+  #listeners = new AbortController();
 
   /**
-   * told(state) hears { follows, selected } after each change of one; name(step) is what a step is called; address(line) is the link to a line; go(end) leads
-   * to the first line or the newest one, which may not be there yet.
+   * onStateChange receives { following, selected } when either changes. name(step) returns a step's
+   * name, and lineURL(line) a line's permalink. jump(toEnd) goes to the first or newest line, which
+   * may not be loaded yet.
    */
-  constructor(scroller, { told, name, address, go }) {
-    Object.assign(this, { scroller, told, name, address, go });
-    this.pool = new Pool(scroller.querySelector(".rows"), HEIGHT, make, (element, line) =>
+  constructor(scroller, { onStateChange, name, lineURL, jump }) {
+    Object.assign(this, { scroller, onStateChange, name, lineURL, jump });
+    this.pool = new Pool(scroller.querySelector(".rows"), HEIGHT, createRow, (element, line) =>
       this.#fill(element, line),
     );
     const on = (target, type, handler) =>
-      target.addEventListener(type, handler, { signal: this.#ends.signal });
-    on(scroller, "scroll", () => this.#scrolled());
-    on(scroller, "mousedown", (event) => this.#press(event));
-    on(scroller, "keydown", (event) => this.#key(event));
-    on(document, "copy", (event) => this.#copy(event));
-    this.sizes = new ResizeObserver(() => this.soon());
-    this.sizes.observe(scroller);
+      target.addEventListener(type, handler, { signal: this.#listeners.signal });
+    on(scroller, "scroll", () => this.#onScroll());
+    on(scroller, "mousedown", (event) => this.#onMouseDown(event));
+    on(scroller, "keydown", (event) => this.#onKeyDown(event));
+    on(document, "copy", (event) => this.#onCopy(event));
+    this.resizeObserver = new ResizeObserver(() => this.scheduleDraw());
+    this.resizeObserver.observe(scroller);
   }
 
-  end() {
-    this.#ends.abort();
-    this.sizes.disconnect();
+  dispose() {
+    this.#listeners.abort();
+    this.resizeObserver.disconnect();
     cancelAnimationFrame(this.#frame);
   }
 
-  /** Shows another source: its end, or the line of a time and an id. */
+  /** Switches to another source and scrolls to its end, or to the line { at, id }. */
   show(source, line) {
     Object.assign(this, { source, line });
     this.#select(null);
     this.#first = 0;
-    this.#follow(!line);
-    this.soon();
+    this.#setFollowing(!line);
+    this.scheduleDraw();
   }
 
-  /** Selects a line that is there. */
-  point(id) {
+  /** Selects a loaded line. */
+  selectLine(id) {
     const line = this.source.lines.find((l) => l.id === id);
     if (line) this.#select({ from: line.n, to: line.n });
   }
 
-  bottom() {
-    this.#follow(true);
-    this.soon();
+  scrollToBottom() {
+    this.#setFollowing(true);
+    this.scheduleDraw();
   }
 
-  #follow(follows) {
-    if (this.source) this.source.followed = follows;
-    if (this.#follows !== follows) this.#tell((this.#follows = follows));
+  #setFollowing(following) {
+    if (this.source) this.source.following = following;
+    if (this.#following !== following) this.#notify((this.#following = following));
   }
 
-  #tell() {
-    this.told({ follows: this.#follows, selected: this.chosen().length });
+  #notify() {
+    this.onStateChange({ following: this.#following, selected: this.selectedLines().length });
   }
 
-  #scrolled() {
+  #onScroll() {
     const { scrollHeight, scrollTop, clientHeight } = this.scroller;
-    this.#follow(
-      (this.source.newest || this.#follows) && scrollHeight - scrollTop - clientHeight < HEIGHT,
+    this.#setFollowing(
+      (this.source.atNewest || this.#following) && scrollHeight - scrollTop - clientHeight < HEIGHT,
     );
-    if (scrollTop < NEAR && this.source.more && this.source.begun) this.source.up();
-    if (scrollHeight - scrollTop - clientHeight < NEAR && !this.source.newest) this.source.down();
-    this.soon();
+    if (scrollTop < PREFETCH_DISTANCE && this.source.hasEarlier && this.source.loaded) {
+      this.source.loadEarlier();
+    }
+    if (scrollHeight - scrollTop - clientHeight < PREFETCH_DISTANCE && !this.source.atNewest) {
+      this.source.loadLater();
+    }
+    this.scheduleDraw();
   }
 
-  /** Draws in the next frame, however often it is asked for. */
-  soon() {
+  /** Schedules a draw for the next frame. Repeated calls are coalesced. */
+  scheduleDraw() {
     this.#frame ||= requestAnimationFrame(() => {
       this.#frame = 0;
       if (this.source) this.#draw();
@@ -91,7 +97,7 @@ export class Rows {
   #draw() {
     const { lines } = this.source;
     const { scroller, pool } = this;
-    put(pool.box.style, "height", `${lines.length * HEIGHT}px`);
+    setIfChanged(pool.container.style, "height", `${lines.length * HEIGHT}px`);
     const first = lines[0]?.n ?? 0;
     if (this.line) {
       const at = lines.findIndex(({ id }) => id === this.line.id);
@@ -100,43 +106,43 @@ export class Rows {
         scroller.scrollTop = found * HEIGHT - scroller.clientHeight / 2;
         this.#select({ from: lines[found].n, to: lines[found].n });
         this.line = null;
-      } else if (this.source.newest) {
-        this.show(this.source, null);
-      } // it is gone, and nothing came after it
-    } else if (this.#follows) {
+      } else if (this.source.atNewest) {
+        this.show(this.source, null); // the line is gone, and none follows it
+      }
+    } else if (this.#following) {
       scroller.scrollTop = scroller.scrollHeight;
     } else if (first !== this.#first) {
-      scroller.scrollTop += (this.#first - first) * HEIGHT;
-    } // what a person reads stays where it is
+      scroller.scrollTop += (this.#first - first) * HEIGHT; // keep the visible lines in place
+    }
     this.#first = first;
     pool.show(scroller, lines, (line) => line.n);
   }
 
   #fill(element, line) {
     const [at, step, text] = element.children;
-    const chosen = this.#has(line.n) ? " chosen" : "";
-    put(element, "className", `line ${LEVELS[line.level] ?? ""}${chosen}`);
-    put(step, "textContent", `${visible(this.name(line.step))} ${line.step}`);
+    const selectedClass = this.#isSelected(line.n) ? " chosen" : "";
+    setIfChanged(element, "className", `line ${LEVELS[line.level] ?? ""}${selectedClass}`);
+    setIfChanged(step, "textContent", `${escapeInvisible(this.name(line.step))} ${line.step}`);
     if (element.line === line) return;
     element.line = line;
-    put(at, "textContent", clock(line.at));
-    at.href = this.address(line);
+    setIfChanged(at, "textContent", timestamp(line.at));
+    at.href = this.lineURL(line);
     const parts =
       line.style || line.text.includes("\x1b[")
-        ? coloured(line.text, line.style).parts
+        ? parseColors(line.text, line.style).parts
         : [{ text: line.text, name: "" }];
     text.replaceChildren(
       ...parts.map((part) => {
-        if (!part.name) return visible(part.text);
+        if (!part.name) return escapeInvisible(part.text);
         const span = document.createElement("i");
         span.className = part.name;
-        span.textContent = visible(part.text);
+        span.textContent = escapeInvisible(part.text);
         return span;
       }),
     );
   }
 
-  #has(n) {
+  #isSelected(n) {
     if (!this.#selected) return false;
     const { from, to } = this.#selected;
     return n >= Math.min(from, to) && n <= Math.max(from, to);
@@ -144,12 +150,12 @@ export class Rows {
 
   #select(selected) {
     this.#selected = selected;
-    this.#tell();
-    this.soon();
+    this.#notify();
+    this.scheduleDraw();
   }
 
-  /** The lines that are selected. */
-  chosen() {
+  /** Returns the selected lines. */
+  selectedLines() {
     if (!this.#selected) return [];
     const { lines } = this.source;
     const [from, to] = Object.values(this.#selected)
@@ -158,8 +164,11 @@ export class Rows {
     return lines.slice(from, to + 1);
   }
 
-  /** A click selects a line, with Shift all up to it. A drag within a line selects text, one that leaves the line selects lines. */
-  #press(event) {
+  /**
+   * A click selects a line, and Shift-click extends the selection. Dragging within a line selects
+   * text; dragging beyond it selects lines.
+   */
+  #onMouseDown(event) {
     const n = event.target.closest?.(".line")?.line?.n;
     if (event.button !== 0 || n === undefined || event.target.closest("a")) return;
     if (event.shiftKey && this.#selected) {
@@ -171,21 +180,24 @@ export class Rows {
     let last = event;
     let dragged = false;
     const extend = () => {
-      const box = this.scroller.getBoundingClientRect();
-      const beyond = Math.min(0, last.clientY - box.top) + Math.max(0, last.clientY - box.bottom);
-      if (beyond && dragged) this.scroller.scrollTop += beyond;
+      const rect = this.scroller.getBoundingClientRect();
+      const overshoot =
+        Math.min(0, last.clientY - rect.top) + Math.max(0, last.clientY - rect.bottom);
+      if (overshoot && dragged) this.scroller.scrollTop += overshoot;
       const y =
-        Math.min(box.bottom - 1, Math.max(box.top, last.clientY)) -
-        this.pool.box.getBoundingClientRect().top;
+        Math.min(rect.bottom - 1, Math.max(rect.top, last.clientY)) -
+        this.pool.container.getBoundingClientRect().top;
       const { lines } = this.source;
       const to = lines[Math.min(lines.length - 1, Math.max(0, Math.floor(y / HEIGHT)))].n;
       if (to === n && !dragged) return;
       dragged = true;
-      this.scroller.classList.add("dragged"); // the browser selects no text meanwhile
+      // Disables native text selection during the drag.
+      this.scroller.classList.add("dragged");
       getSelection().removeAllRanges();
       if (this.#selected?.from !== n || this.#selected.to !== to) this.#select({ from: n, to });
     };
-    const timer = setInterval(extend, 50); // goes on while the mouse rests beyond an edge
+    // Keeps scrolling while the mouse is held beyond an edge.
+    const timer = setInterval(extend, 50);
     addEventListener(
       "mousemove",
       (moved) => {
@@ -206,21 +218,21 @@ export class Rows {
     );
   }
 
-  #key(event) {
+  #onKeyDown(event) {
     const { lines } = this.source;
     if (event.key === "Escape" && this.#selected) {
       this.#select(null);
     } else if (event.key === "a" && (event.ctrlKey || event.metaKey) && lines.length > 0) {
       this.#select({ from: lines[0].n, to: lines.at(-1).n });
-    } else if ((event.key === "Home" && this.source.more) || event.key === "End") {
-      this.go(event.key === "End");
+    } else if ((event.key === "Home" && this.source.hasEarlier) || event.key === "End") {
+      this.jump(event.key === "End");
     } else {
       return;
     }
     event.preventDefault();
   }
 
-  #copy(event) {
+  #onCopy(event) {
     if (
       !this.#selected ||
       getSelection().toString() ||
@@ -230,15 +242,15 @@ export class Rows {
     }
     event.clipboardData.setData(
       "text/plain",
-      this.chosen()
-        .map(({ text }) => visible(plain(text)))
+      this.selectedLines()
+        .map(({ text }) => escapeInvisible(stripColors(text)))
         .join("\n"),
     );
     event.preventDefault();
   }
 }
 
-function make() {
+function createRow() {
   const element = document.createElement("div");
   element.append(
     document.createElement("a"),

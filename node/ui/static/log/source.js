@@ -1,21 +1,25 @@
-// The lines of a run's log that the page has. It begins at the end, or at one line, and reads on in both directions. The node searches.
+// The loaded window of a run's log. It starts at the end or at a given line, and grows in both
+// directions. Searching happens on the node.
 
-import { parse, read, sentence } from "../api.js";
+import { errorMessage, getText, parse } from "../api.js";
 import { logText } from "../values.js";
-import { coloured } from "./ansi.js";
+import { parseColors } from "./ansi.js";
 
-const PAGE = 500;
-const KEPT = 50_000; // lines; what goes is read again when a person scrolls there
-const ENOUGH = 100; // so many lines that a search finds are shown before it goes on
-const EVERY = 500; // ms between two looks for new lines
-const OVER = 5000; // the same after the end of the run
+const PAGE_SIZE = 500;
+const MAX_LINES = 50_000; // evicted lines are fetched again on scroll
+const MIN_MATCHES = 100; // a search pauses after this many lines
+const POLL_INTERVAL = 500; // ms between polls for new lines
+const FINISHED_POLL_INTERVAL = 5000; // ms between polls once the run has finished
 
-/** Adds numbered lines where their time puts them, as in a log that is loaded, among the last PAGE. The lines of a step keep their order. */
-export function merge(lines, fresh) {
-  for (const line of fresh) {
+/**
+ * Inserts numbered lines by timestamp among the last PAGE_SIZE lines, so that the order matches a
+ * freshly loaded log. The lines of a step keep their order.
+ */
+export function merge(lines, newLines) {
+  for (const line of newLines) {
     let at = lines.length;
     while (
-      at > Math.max(0, lines.length - PAGE) &&
+      at > Math.max(0, lines.length - PAGE_SIZE) &&
       lines[at - 1].at > line.at &&
       lines[at - 1].step !== line.step
     ) {
@@ -27,23 +31,26 @@ export function merge(lines, fresh) {
 }
 
 export class Source {
-  lines = []; // { n, id, at, step, level, text, style }; n grows by one
-  begun = false; // whether the first answer is there
-  reached = 0; // how far back a search has come that goes on
+  lines = []; // { n, id, at, step, level, text, style }; n is consecutive
+  loaded = false; // whether the first response has arrived
+  reached = 0; // how far back the current search has reached
   problem = "";
-  silent = 0; // how many nodes have not answered
-  newest = false; // whether the last line is the newest one
-  followed = true; // whether a person looks at the newest lines
+  unreachable = 0; // number of nodes that did not respond
+  atNewest = false; // whether the last line is the newest one
+  following = true; // whether the user is viewing the newest lines
   #ids = new Set();
-  #earlier = {}; // what asks for the lines before the first; null if there are none
-  #later = null; // what asks for those behind the last
-  #busy = { up: false, down: false };
+  #earlier = {}; // parameters for earlier lines; null if there are none
+  #later = null; // parameters for later lines
+  #busy = { loadEarlier: false, loadLater: false };
   #timer = 0;
-  #ended = false;
+  #disposed = false;
 
-  /** filter has steps, level and text. from is the time of the line to begin with, null for the newest. over() tells whether the run is; changed() is called after each change. */
-  constructor(run, filter, from, { over, changed }) {
-    Object.assign(this, { over, changed });
+  /**
+   * filter is { steps, level, text }. from is the timestamp to start at, or null for the newest
+   * line. finished() returns whether the run has finished. onChange() is called after each change.
+   */
+  constructor(run, filter, from, { finished, onChange }) {
+    Object.assign(this, { finished, onChange });
     this.query = {
       run,
       patience: 2000,
@@ -55,115 +62,127 @@ export class Source {
       this.#earlier = from > 0 ? { until: from } : null;
       this.#later = { from };
     }
-    this.#begin(from);
+    this.#start(from);
   }
 
-  async #begin(from) {
-    if (from !== null) await this.down();
-    await this.up();
-    this.#look();
+  async #start(from) {
+    if (from !== null) await this.loadLater();
+    await this.loadEarlier();
+    this.#poll();
   }
 
-  end() {
-    this.#ended = true;
+  dispose() {
+    this.#disposed = true;
     clearTimeout(this.#timer);
   }
 
-  /** Whether there are lines before the first, or were not looked for yet. */
-  get more() {
+  /** Whether there are, or may be, earlier lines. */
+  get hasEarlier() {
     return this.#earlier !== null;
   }
 
-  /** What selects the same lines in other requests. */
-  get selects() {
+  /** The query parameters that select the same lines in other requests. */
+  get filterParams() {
     const { patience, ...rest } = this.query;
     return new URLSearchParams(rest);
   }
 
-  async #ask(parts) {
-    const text = await read(`/logs?${new URLSearchParams({ ...this.query, ...parts })}`);
+  async #fetchPage(params) {
+    const text = await getText(`/logs?${new URLSearchParams({ ...this.query, ...params })}`);
     this.problem = "";
-    if (this.#ended) return { logs: [] };
-    return text.includes('"values":{"') ? parse(text) : JSON.parse(text); // without values, there are no numbers to keep exact
+    if (this.#disposed) return { logs: [] };
+    // Without values, there are no numbers to keep exact.
+    return text.includes('"values":{"') ? parse(text) : JSON.parse(text);
   }
 
-  /** Does one thing in one direction at a time. What fails is tried again when it is wanted again. */
-  async #once(way, act) {
-    if (this.#busy[way] || this.#ended) return;
-    this.#busy[way] = true;
+  /**
+   * Runs at most one load per direction at a time. A failed load is retried on the next request.
+   */
+  async #exclusive(direction, load) {
+    if (this.#busy[direction] || this.#disposed) return;
+    this.#busy[direction] = true;
     try {
-      await act();
+      await load();
     } catch (error) {
       if (error.status === undefined) throw error;
-      this.problem = sentence(error);
+      this.problem = errorMessage(error);
     }
-    this.#busy[way] = false;
-    if (!this.#ended) this.changed();
+    this.#busy[direction] = false;
+    if (!this.#disposed) this.onChange();
   }
 
-  /** Reads earlier lines. */
-  up() {
-    return this.#once("up", async () => {
-      for (let found = 0; this.#earlier && found < ENOUGH && !this.#ended;) {
-        const page = await this.#ask({ last: PAGE, ...this.#earlier });
+  /** Loads earlier lines. */
+  loadEarlier() {
+    return this.#exclusive("loadEarlier", async () => {
+      for (let found = 0; this.#earlier && found < MIN_MATCHES && !this.#disposed;) {
+        const page = await this.#fetchPage({ last: PAGE_SIZE, ...this.#earlier });
         if (!this.#later) {
           this.#later = { after: page.later };
-          this.newest = true;
+          this.atNewest = true;
         }
-        this.silent = page.silent ?? 0;
+        this.unreachable = page.silent ?? 0;
         this.#earlier = page.earlier ? { ...this.#earlier, before: page.earlier } : null;
-        this.reached = page.earlier && page.logs.length < PAGE ? page.reached : 0;
-        const fresh = this.#fresh(page.logs, (this.lines[0]?.n ?? 0) - 1, -1);
-        found += fresh.length;
-        this.lines = fresh.concat(this.lines);
-        if (this.lines.length > KEPT) this.#drop(this.lines.splice(this.#border(KEPT)), false);
-        this.begun = true;
-        this.changed();
+        this.reached = page.earlier && page.logs.length < PAGE_SIZE ? page.reached : 0;
+        const newLines = this.#toLines(page.logs, (this.lines[0]?.n ?? 0) - 1, -1);
+        found += newLines.length;
+        this.lines = newLines.concat(this.lines);
+        if (this.lines.length > MAX_LINES) {
+          this.#evict(this.lines.splice(this.#entryBoundary(MAX_LINES)), false);
+        }
+        this.loaded = true;
+        this.onChange();
       }
       this.reached = 0;
     });
   }
 
-  /** Reads later lines. */
-  down() {
-    const live = this.newest;
-    if (!this.#later || (live && !this.followed && this.lines.length >= KEPT)) return undefined;
-    return this.#once("down", async () => {
-      for (let more = true; more && !this.#ended;) {
-        const page = await this.#ask(this.#later);
-        if (page.more && live && this.followed) return this.#leap();
-        this.silent = page.silent ?? 0;
+  /** Loads later lines. */
+  loadLater() {
+    const live = this.atNewest;
+    if (!this.#later || (live && !this.following && this.lines.length >= MAX_LINES)) {
+      return undefined;
+    }
+    return this.#exclusive("loadLater", async () => {
+      for (let again = true; again && !this.#disposed;) {
+        const page = await this.#fetchPage(this.#later);
+        if (page.more && live && this.following) return this.#skipToEnd();
+        this.unreachable = page.silent ?? 0;
         this.#later = { ...this.#later, after: page.cursor ?? page.later ?? this.#later.after };
-        this.newest = !page.more;
-        if (this.newest) delete this.#later.from; // what comes late belongs here, too
-        const fresh = this.#fresh(page.logs, (this.lines.at(-1)?.n ?? 0) + 1, 1);
-        merge(this.lines, fresh);
-        if (this.lines.length > KEPT && (this.followed || !live)) {
-          this.#drop(this.lines.splice(0, this.#border(this.lines.length - KEPT)), true);
+        this.atNewest = !page.more;
+        if (this.atNewest) delete this.#later.from; // include lines that arrive late
+        const newLines = this.#toLines(page.logs, (this.lines.at(-1)?.n ?? 0) + 1, 1);
+        merge(this.lines, newLines);
+        if (this.lines.length > MAX_LINES && (this.following || !live)) {
+          this.#evict(
+            this.lines.splice(0, this.#entryBoundary(this.lines.length - MAX_LINES)),
+            true,
+          );
         }
-        if (fresh.length > 0) this.changed();
-        more = page.more && fresh.length === 0;
+        if (newLines.length > 0) this.onChange();
+        again = page.more && newLines.length === 0;
       }
     });
   }
 
-  /** Begins at the end again: who follows a log that grows faster than one can read sees its newest lines, and costs no more than others. */
-  #leap() {
+  /**
+   * Restarts at the end, so that following a very fast log shows its newest lines at no extra cost.
+   */
+  #skipToEnd() {
     this.lines = [];
     this.#ids.clear();
     this.#earlier = {};
     this.#later = null;
-    return this.up();
+    return this.loadEarlier();
   }
 
-  /** The next place where an entry begins, as one may have several lines. */
-  #border(at) {
+  /** Returns the next index at which an entry starts. An entry can span several lines. */
+  #entryBoundary(at) {
     while (this.lines[at]?.id && this.lines[at].id === this.lines[at - 1]?.id) at++;
     return at;
   }
 
-  /** Has lines that were dropped read again when they are wanted. */
-  #drop(lines, above) {
+  /** Forgets evicted lines, so that they are fetched again when needed. */
+  #evict(lines, above) {
     let [first, last] = [Infinity, 0];
     for (const { id, at } of lines) {
       this.#ids.delete(id);
@@ -171,17 +190,17 @@ export class Source {
       last = Math.max(last, at);
     }
     if (above) this.#earlier = { until: last + 1 };
-    else if (lines.length > 0) [this.#later, this.newest] = [{ from: first }, false];
+    else if (lines.length > 0) [this.#later, this.atNewest] = [{ from: first }, false];
   }
 
-  /** Makes lines of entries that are not there yet, numbered from a number on in one direction. */
-  #fresh(entries, from, direction) {
+  /** Converts unseen entries to lines, numbered from the given number in the given direction. */
+  #toLines(entries, from, direction) {
     const lines = entries
       .filter(({ id }) => !id || !this.#ids.has(id))
       .flatMap((entry) => {
         if (entry.id) this.#ids.add(entry.id);
         const step = Number(entry.executionId.split(":")[1]);
-        let style; // in which the line above has ended
+        let style; // carried over from the previous line
         return logText(entry)
           .replace(/\n$/, "")
           .split("\n")
@@ -195,7 +214,7 @@ export class Source {
               text,
               style,
             };
-            if (text.includes("\x1b[")) ({ style } = coloured(text, style));
+            if (text.includes("\x1b[")) ({ style } = parseColors(text, style));
             return line;
           });
       });
@@ -206,16 +225,19 @@ export class Source {
     return lines;
   }
 
-  /** Looks for new lines from time to time, as long as the page is in sight. */
-  #look() {
-    if (this.#ended) return;
+  /** Polls for new lines while the tab is visible. */
+  #poll() {
+    if (this.#disposed) return;
     this.#timer = setTimeout(
       async () => {
-        if (!document.hidden && (this.newest || (this.followed && this.begun))) await this.down();
-        else if (!this.begun) await this.up();
-        this.#look();
+        if (!document.hidden && (this.atNewest || (this.following && this.loaded))) {
+          await this.loadLater();
+        } else if (!this.loaded) {
+          await this.loadEarlier();
+        }
+        this.#poll();
       },
-      this.over() ? OVER : EVERY,
+      this.finished() ? FINISHED_POLL_INTERVAL : POLL_INTERVAL,
     );
   }
 }

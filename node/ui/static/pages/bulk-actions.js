@@ -1,92 +1,95 @@
-// What can be done with several runs at once.
+// Actions on the selected runs.
 
-import { insist, post, sentence } from "../api.js";
-import { later } from "../toasts.js";
-import { useLack } from "../permissions.js";
-import { href } from "../router.js";
-import { mayForget } from "../run/confirm-rerun.js";
+import { errorMessage, post, postIdempotent } from "../api.js";
 import { count } from "../format.js";
+import { useDeniedReason } from "../permissions.js";
+import { href } from "../router.js";
+import { confirmRerun } from "../run/confirm-rerun.js";
+import { undoable } from "../toasts.js";
 import { html, useState } from "../view.js";
 
-const OPEN = ["queued", "running", "waiting"];
-const AT_ONCE = 6;
-const MANY = 10; // runs of which a person is asked first
+const ACTIVE_STATES = ["queued", "running", "waiting"];
+const CONCURRENCY = 6;
+const CONFIRM_THRESHOLD = 10; // number of runs that requires confirmation
 
-/** Does something with each of the runs, some at a time. What fails does not stop the others. */
-export async function each(runs, change) {
-  const left = [...runs];
+/** Applies an action to each run, with limited concurrency. A failure does not stop the others. */
+export async function forEachRun(runs, action) {
+  const queue = [...runs];
   const errors = [];
-  const work = async () => {
-    for (let run = left.shift(); run; run = left.shift()) {
+  const worker = async () => {
+    for (let run = queue.shift(); run; run = queue.shift()) {
       try {
-        await change(run);
+        await action(run);
       } catch (error) {
         errors.push(`${run.runId}: ${error.message}`);
       }
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
   if (errors.length > 0) {
     throw new Error(`${count(errors.length, "run")} could not be changed. ${errors[0]}`);
   }
   return true;
 }
 
-/** Those of the runs to run again: what has ended, without the workflows that others of them call again. */
-export function repeatable(runs) {
-  const ended = runs.filter((r) => !OPEN.includes(r.status));
-  const ids = new Set(ended.map((r) => r.runId));
-  return ended.filter((r) => !ids.has(r.parent));
+/** Returns the finished runs, except those that rerunning a selected parent will call again. */
+export function rerunnable(runs) {
+  const finished = runs.filter((r) => !ACTIVE_STATES.includes(r.status));
+  const ids = new Set(finished.map((r) => r.runId));
+  return finished.filter((r) => !ids.has(r.parent));
 }
 
-export function Selected({ workspace, runs, all, choose, done }) {
+export function BulkActions({ workspace, runs, all, onSelect, done }) {
   const [busy, setBusy] = useState(false);
   const [problem, setProblem] = useState("");
-  const open = runs.filter((r) => OPEN.includes(r.status));
-  const ended = repeatable(runs);
-  const lack = useLack("submit");
+  const active = runs.filter((r) => ACTIVE_STATES.includes(r.status));
+  const finished = rerunnable(runs);
+  const denied = useDeniedReason("submit");
   const [older, newer] = [...runs].sort((a, b) => a.createdAt - b.createdAt);
-  const act = async (ask) => {
+  const act = async (action) => {
     setBusy(true);
     setProblem("");
     try {
-      if (await ask()) done();
+      if (await action()) done();
     } catch (error) {
-      setProblem(sentence(error));
+      setProblem(errorMessage(error));
     }
     setBusy(false);
   };
   const cancelAll = () => {
-    const them = () => each(open, cancel);
-    if (open.length < MANY) act(() => later(`Cancels ${count(open.length, "run")}`, them));
-    else if (confirm(`Cancel ${open.length} runs? What they have done so far is lost.`)) act(them);
+    const cancelActive = () => forEachRun(active, cancel);
+    if (active.length < CONFIRM_THRESHOLD) {
+      act(() => undoable(`Canceling ${count(active.length, "run")}`, cancelActive));
+    } else if (confirm(`Cancel ${active.length} runs? Their progress will be lost.`)) {
+      act(cancelActive);
+    }
   };
   const cancel = (run) =>
     post("/api/cancel_execution", { workspaceId: workspace, executionId: run.executionId });
-  const again = async (run) =>
-    (await mayForget(workspace, run.runId, 1)) &&
-    insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
+  const rerun = async (run) =>
+    (await confirmRerun(workspace, run.runId, 1)) &&
+    postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
   return html`
     <div class="selected" role="toolbar" aria-label="Selected runs">
       <label>
-        <input type="checkbox" checked=${all} onChange=${choose} /> ${count(runs.length, "run")}${" "}
+        <input type="checkbox" checked=${all} onChange=${onSelect} /> ${count(runs.length, "run")}${" "}
         selected
       </label>
       <button
-        disabled=${busy || lack !== "" || open.length === 0}
-        title=${lack}
+        disabled=${busy || denied !== "" || active.length === 0}
+        title=${denied}
         onClick=${cancelAll}
       >
-        Cancel ${open.length || ""}
+        Cancel ${active.length || ""}
       </button>
       <button
-        disabled=${busy || lack !== "" || ended.length === 0}
-        title=${lack}
+        disabled=${busy || denied !== "" || finished.length === 0}
+        title=${denied}
         onClick=${() =>
-          (ended.length < MANY || confirm(`Run ${ended.length} runs again?`)) &&
-          act(() => each(ended, again))}
+          (finished.length < CONFIRM_THRESHOLD || confirm(`Run ${finished.length} runs again?`)) &&
+          act(() => forEachRun(finished, rerun))}
       >
-        Run ${ended.length || ""} again
+        Run ${finished.length || ""} again
       </button>
       ${
         runs.length === 2 &&

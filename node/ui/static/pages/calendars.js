@@ -1,9 +1,9 @@
-// The calendars of the mesh, and the choice of one for a schedule.
+// The mesh's calendars, and the calendar picker for schedules.
 
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
 
-export const FREE_DAYS = {
+export const FREE_DAY_LABELS = {
   skip: "skips free days",
   before: "runs before a free day",
   after: "runs after a free day",
@@ -39,9 +39,9 @@ function Calendar({ name, calendar: c }) {
   const [year, setYear] = useState("");
   const days = useCalendars(year)?.[name]?.days;
   const years = Array.from({ length: 10 }, (_, n) => String(new Date().getFullYear() + n)).filter(
-    (one) => !c.until || one <= c.until,
+    (option) => !c.until || option <= c.until,
   );
-  const facts = [
+  const details = [
     c.countryName,
     c.weekend.length > 0 ? `weekend: ${c.weekend.join(", ")}` : "no weekend",
     ...c.files,
@@ -52,7 +52,7 @@ function Calendar({ name, calendar: c }) {
       <summary>
         <b>${name}</b>${" "}
         <span class=${c.problem ? "problem" : "quiet"}>
-          ${c.problem || facts.filter(Boolean).join(" · ")}
+          ${c.problem || details.filter(Boolean).join(" · ")}
         </span>
       </summary>
       <p>
@@ -62,10 +62,10 @@ function Calendar({ name, calendar: c }) {
           onChange=${(event) => setYear(event.target.value)}
         >
           <option value="">The next twelve months</option>
-          ${years.map((one) => html`<option key=${one}>${one}</option>`)}
+          ${years.map((option) => html`<option key=${option}>${option}</option>`)}
         </select>
       </p>
-      ${days?.length === 0 && html`<p class="quiet">It has no holidays in this time.</p>`}
+      ${days?.length === 0 && html`<p class="quiet">No holidays in this period.</p>`}
       <ul>
         ${days?.map(
           (day) => html`
@@ -73,24 +73,27 @@ function Calendar({ name, calendar: c }) {
               <span>${dayText(day.date)}</span>
               <span>
                 ${day.working ? html`<b>Working day</b> ${day.name}` : day.name || "Free"}${" "}
-                <span class="quiet">${day.from === "hand" ? "set by hand" : day.from}</span>
+                <span class="quiet">${day.from === "hand" ? "set manually" : day.from}</span>
               </span>
             </li>
           `,
         )}
       </ul>
       <p class="quiet">
-        ${c.changedBy && `${c.changedBy} has changed it last. `}This adds a free day:${" "}
+        ${c.changedBy && `Last changed by ${c.changedBy}. `}To add a free day:${" "}
         <code>coflux calendars set ${name} --free DATE</code>
       </p>
     </details>
   `;
 }
 
-/** Chooses { calendar, freeDay }, as requests about schedules take them. Without calendars, it shows nothing. */
-export function CalendarChoice({ value: { calendar, freeDay }, set }) {
+/**
+ * Edits the { calendar, freeDay } fields of a schedule request. Renders nothing if there are no
+ * calendars.
+ */
+export function CalendarPicker({ value: { calendar, freeDay }, onChange }) {
   const names = Object.keys(useCalendars() ?? {});
-  const choose = (name) => set({ calendar: name, freeDay: name && freeDay });
+  const choose = (name) => onChange({ calendar: name, freeDay: name && freeDay });
   return (
     names.length > 0 &&
     html`
@@ -109,10 +112,10 @@ export function CalendarChoice({ value: { calendar, freeDay }, set }) {
             <select
               aria-label="On a free day"
               value=${freeDay || "skip"}
-              onChange=${(event) => set({ calendar, freeDay: event.target.value })}
+              onChange=${(event) => onChange({ calendar, freeDay: event.target.value })}
             >
-              ${Object.entries(FREE_DAYS).map(
-                ([how, text]) => html`<option key=${how} value=${how}>${text}</option>`,
+              ${Object.entries(FREE_DAY_LABELS).map(
+                ([policy, text]) => html`<option key=${policy} value=${policy}>${text}</option>`,
               )}
             </select>
           `

@@ -1,16 +1,16 @@
-// The same start as a command, and as a request for other programs.
+// Shows the CLI command and the HTTP request that are equivalent to the start form.
 
 import { Copyable } from "../copy.js";
 import { useLive } from "../live.js";
 import { html } from "../view.js";
 
-/** A word as a shell takes it. */
-function quoted(word) {
+/** Quotes a word for the shell. */
+function shellQuote(word) {
   return /^[\w.:/=+-]+$/.test(word) ? word : `'${word.replace(/'/g, `'\\''`)}'`;
 }
 
-/** An argument as coflux submit takes it: texts need no quotes where the parameter takes a text. */
-function typedAs({ field }, text) {
+/** Formats an argument for coflux submit, where string parameters need no JSON quotes. */
+function cliValue({ field }, text) {
   return text.startsWith('"') && (field.kind === "text" || field.kind === "choice")
     ? JSON.parse(text)
     : text;
@@ -20,15 +20,16 @@ export function Commands({ workspace, module, target, named, fields }) {
   const workspaces = useLive("/topics/workspaces", 10_000).value ?? {};
   const who = useLive("/api/discover", 60_000).value?.who;
   const name = workspaces[workspace]?.name;
-  const words = ["coflux"];
-  const page = `${location.origin}${location.pathname.replace(/\/$/, "")}`; // below a path, if a proxy has it there
+  const argv = ["coflux"];
+  // Includes a proxy's path prefix.
+  const baseURL = `${location.origin}${location.pathname.replace(/\/$/, "")}`;
   if (location.host !== "localhost:7777") {
-    words.push("--host", location.pathname === "/" ? location.host : page);
+    argv.push("--host", location.pathname === "/" ? location.host : baseURL);
   }
-  if (name && name !== "default") words.push("--workspace", quoted(name));
-  words.push("submit", `${module}/${target}`);
+  if (name && name !== "default") argv.push("--workspace", shellQuote(name));
+  argv.push("submit", `${module}/${target}`);
   for (const f of fields) {
-    if (f.name in named) words.push("--arg", quoted(`${f.name}=${typedAs(f, named[f.name])}`));
+    if (f.name in named) argv.push("--arg", shellQuote(`${f.name}=${cliValue(f, named[f.name])}`));
   }
   const body = JSON.stringify({
     workspaceId: workspace,
@@ -42,10 +43,10 @@ export function Commands({ workspace, module, target, named, fields }) {
   const token = who && who !== "anonymous" ? ' -H "Authorization: Bearer $COFLUX_TOKEN"' : "";
   return html`
     <details class="commands">
-      <summary>The same from a terminal or a program</summary>
-      <${Copyable} text=${words.join(" ")} />
+      <summary>Run it from a terminal or a program</summary>
+      <${Copyable} text=${argv.join(" ")} />
       <${Copyable}
-        text=${`curl ${page}/api/submit_workflow${token} -H 'Content-Type: application/json' -d ${quoted(body)}`}
+        text=${`curl ${baseURL}/api/submit_workflow${token} -H 'Content-Type: application/json' -d ${shellQuote(body)}`}
       />
     </details>
   `;

@@ -1,62 +1,68 @@
-// Two runs side by side: what was different, how long each task took, what came out, and their metrics in one chart.
+// Compares two runs side by side: their properties, task durations, results and metrics.
 
 import { topic } from "../api.js";
+import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
-import { heading, href, refine } from "../router.js";
-import { compared } from "../run/compare-tasks.js";
+import { href, pageTitle, updateQuery } from "../router.js";
+import { compareTasks } from "../run/compare-tasks.js";
 import { outcome, useDetails } from "../run/details.js";
-import { useRun } from "../run/use-run.js";
 import { Charts, usePoints } from "../run/metrics.js";
+import { useRun } from "../run/use-run.js";
 import { Value, errorText } from "../run/value.js";
-import { clock, count, duration } from "../format.js";
 import { html, useEffect } from "../view.js";
 
-/** A run, with the document of its first step: { model, path, root, version, problem }. model is null until it is there. */
+/**
+ * Returns a run with the document of its first step: { model, path, root, version, problem }. model
+ * is null until loaded.
+ */
 function useSide(workspace, run) {
   const { path, model, changed, problem } = useRun(workspace, run, true);
   const root = useDetails(path, model.root).doc;
   return { run, path, version: changed.value, root, problem, model: model.complete ? model : null };
 }
 
-/** #/compare/RUN?with=OTHER. Without the other one, it is the last run of the workflow that went well before, or else the last one. */
+/**
+ * #/compare/RUN?with=OTHER. OTHER defaults to the workflow's previous successful run, or else its
+ * previous run.
+ */
 export function Compare({ workspace, parts: [run], query }) {
   const after = useSide(workspace, run);
   const step = after.model?.root;
-  const wanted =
+  const params =
     step &&
     new URLSearchParams({
       workspaceId: workspace,
       workflow: `${step.module}/${step.name}`,
-      until: after.model.facts.createdAt,
+      until: after.model.metadata.createdAt,
       limit: 100,
     });
-  const { value: list, problem } = useLive(step && `/api/runs?${wanted}`, 60_000);
+  const { value: list, problem } = useLive(step && `/api/runs?${params}`, 60_000);
   const earlier = list?.runs;
   const other =
     query.with ?? (earlier?.find((r) => r.status === "completed") ?? earlier?.[0])?.runId ?? "";
   const before = useSide(workspace, other);
   useEffect(() => {
-    heading.value = `Compare ${run}`;
+    pageTitle.value = `Compare ${run}`;
     return () => {
-      heading.value = "";
+      pageTitle.value = "";
     };
   }, [run]);
-  const wrong = after.problem || problem;
+  const error = after.problem || problem;
   if (!step || !earlier) {
     return html`
       <div class="page">
         <h1>${run}</h1>
-        <p class=${wrong ? "problem" : "quiet"}>${wrong || "Loading…"}</p>
+        <p class=${error ? "problem" : "quiet"}>${error || "Loading…"}</p>
       </div>
     `;
   }
-  const choice =
+  const options =
     earlier.some((r) => r.runId === other) || !other
       ? earlier
       : [
           {
             runId: other,
-            createdAt: before.model?.facts.createdAt,
+            createdAt: before.model?.metadata.createdAt,
             status: before.model?.root.state,
           },
           ...earlier,
@@ -80,11 +86,11 @@ export function Compare({ workspace, parts: [run], query }) {
         html`
           <label>
             Compared with${" "}
-            <select value=${other} onChange=${(event) => refine({ with: event.target.value })}>
-              ${choice.map(
+            <select value=${other} onChange=${(event) => updateQuery({ with: event.target.value })}>
+              ${options.map(
                 (r) => html`
                   <option key=${r.runId} value=${r.runId}>
-                    ${r.createdAt ? clock(r.createdAt) : ""} ${r.runId} ${r.status ?? ""}${" "}
+                    ${r.createdAt ? timestamp(r.createdAt) : ""} ${r.runId} ${r.status ?? ""}${" "}
                     ${r.arguments ?? ""}
                   </option>
                 `,
@@ -94,18 +100,18 @@ export function Compare({ workspace, parts: [run], query }) {
         `
       }
       ${before.problem && html`<p class="problem">${before.problem}</p>`}
-      ${before.model?.root && html`<${Sides} before=${before} after=${after} />`}
+      ${before.model?.root && html`<${Comparison} before=${before} after=${after} />`}
     </div>
   `;
 }
 
-/** Facts of a run that are worth a row. */
-const FACTS = {
+/** The run properties to compare, one per row. */
+const PROPERTIES = {
   Run: ({ run }) => html`<a href=${href("run", [run])}>${run}</a>`,
-  Started: ({ model }) => clock(model.from),
-  By: ({ model: { facts } }) =>
-    facts.createdBy?.name ?? (facts.schedule && `schedule ${facts.schedule}`),
-  Arguments: ({ model }) => model.root.given,
+  Started: ({ model }) => timestamp(model.from),
+  By: ({ model: { metadata } }) =>
+    metadata.createdBy?.name ?? (metadata.schedule && `schedule ${metadata.schedule}`),
+  Arguments: ({ model }) => model.root.argumentsText,
   Code: ({ root }) => {
     const last = root && Object.values(root.executions).at(-1);
     return last?.deployment
@@ -113,22 +119,22 @@ const FACTS = {
       : last?.files?.slice(0, 7);
   },
   Labels: ({ model }) =>
-    Object.entries(model.facts.labels ?? {})
+    Object.entries(model.metadata.labels ?? {})
       .map((pair) => pair.join("="))
       .join(", "),
   Nodes: ({ model }) => [...model.summary.nodes].sort().join(", "),
-  Took: ({ model }) => model.root.to && duration(model.took(model.root, 0)),
+  Duration: ({ model }) => model.root.to && duration(model.elapsed(model.root, 0)),
   State: ({ model }) => html`<i class=${`state ${model.root.state}`}></i> ${model.root.state}`,
 };
 
-function Sides({ before, after }) {
-  const rows = Object.entries(FACTS)
-    .map(([name, fact]) => [name, fact(before), fact(after)])
+function Comparison({ before, after }) {
+  const rows = Object.entries(PROPERTIES)
+    .map(([name, format]) => [name, format(before), format(after)])
     .filter(([, a, b]) => a || b);
   return html`
     <div class="wide">
       <table>
-        <thead><tr><th>Fact</th><th>Before</th><th>This run</th></tr></thead>
+        <thead><tr><th>Property</th><th>Before</th><th>This run</th></tr></thead>
         <tbody>
           ${rows.map(
             ([name, a, b]) => html`
@@ -159,7 +165,7 @@ function Sides({ before, after }) {
       <table>
         <thead><tr><th>Task</th><th>Before</th><th>This run</th><th>Difference</th></tr></thead>
         <tbody>
-          ${compared(before.model, after.model).map(
+          ${compareTasks(before.model, after.model).map(
             ({ key, name, sides, factor }) => html`
               <tr key=${key} class=${factor || !sides[0] || !sides[1] ? "differs" : ""}>
                 <th scope="row">${name}</th>
@@ -170,7 +176,7 @@ function Sides({ before, after }) {
                         side
                           ? html`
                             ${side.steps > 1 && `${side.steps.toLocaleString("en")} × `}
-                            ${side.median === null ? "did not end" : duration(side.median)}
+                            ${side.median === null ? "did not finish" : duration(side.median)}
                             ${
                               side.failed > 0 &&
                               html`
@@ -199,15 +205,15 @@ function Sides({ before, after }) {
         </tbody>
       </table>
     </div>
-    <p class="quiet">Of several steps of a task, the table shows the median.</p>
-    <${Both} before=${before} after=${after} />
+    <p class="quiet">For tasks with several steps, the table shows the median.</p>
+    <${CombinedCharts} before=${before} after=${after} />
   `;
 }
 
 function Outcome({ root }) {
   const result = root && outcome(Object.values(root.executions).at(-1).result);
   if (!result) return root ? "none yet" : "Loading…";
-  if (result.type === "value") return html`<${Value} value=${result.value} wanted />`;
+  if (result.type === "value") return html`<${Value} value=${result.value} eager />`;
   return html`
     <span class="bad">
       ${result.error ? errorText(result.error) : (result.reason ?? result.type)}
@@ -215,8 +221,8 @@ function Outcome({ root }) {
   `;
 }
 
-/** The charts of both runs: equal metrics are lines of one chart. */
-function Both({ before, after }) {
+/** The charts of both runs. Matching metrics share a chart. */
+function CombinedCharts({ before, after }) {
   const runs = [
     usePoints(before.run, before.path, before.model),
     usePoints(after.run, after.path, after.model),

@@ -1,29 +1,31 @@
-// What uses the machines: processor time and memory of the runs of the last days, added up by workflow, task, person, label or node.
+// Resource usage: CPU time and memory of recent runs, grouped by workflow, task, person, label or
+// node.
 
-import { useLive } from "../live.js";
-import { href, refine } from "../router.js";
 import { bytes, count, duration } from "../format.js";
+import { useLive } from "../live.js";
+import { href, updateQuery } from "../router.js";
 import { html } from "../view.js";
 
-const KINDS = ["workflow", "task", "person", "label", "node"];
-const SPANS = [1, 7, 30, 90]; // days
+const GROUPINGS = ["workflow", "task", "person", "label", "node"];
+const PERIODS = [1, 7, 30, 90]; // days
 const MINUTE = 60_000,
   DAY = 1440 * MINUTE;
-const NOISE = 10; // percent of a trend
+const MIN_TREND = 10; // percent; smaller trends are noise
 
 export function Costs({ workspace, query }) {
   const by = query.by || "workflow";
-  const days = SPANS.find((n) => String(n) === query.days) ?? 30;
-  const since = Math.floor(Date.now() / (10 * MINUTE)) * 10 * MINUTE - days * DAY; // the same for a while, as it is a part of the address
-  const asked = new URLSearchParams({
+  const days = PERIODS.find((n) => String(n) === query.days) ?? 30;
+  // Rounded, so that the request URL stays stable.
+  const since = Math.floor(Date.now() / (10 * MINUTE)) * 10 * MINUTE - days * DAY;
+  const params = new URLSearchParams({
     workspaceId: workspace,
     by,
     since,
     ...(query.workflow && { workflow: query.workflow }),
   });
-  const { value: doc, problem } = useLive(`/api/costs?${asked}`, MINUTE);
+  const { value: doc, problem } = useLive(`/api/costs?${params}`, MINUTE);
   const chip = (text, pressed, change) => html`
-    <button key=${text} class="chip" aria-pressed=${pressed} onClick=${() => refine(change)}>
+    <button key=${text} class="chip" aria-pressed=${pressed} onClick=${() => updateQuery(change)}>
       ${text}
     </button>
   `;
@@ -35,18 +37,18 @@ export function Costs({ workspace, query }) {
           query.workflow &&
           html`<a class="button" href=${href("costs", [], { days: query.days })}>All workflows</a>`
         }
-        <a class="button" href=${`api/costs.csv?${asked}`} download>CSV</a>
+        <a class="button" href=${`api/costs.csv?${params}`} download>CSV</a>
       </div>
       <div class="filter">
-        <span role="group" aria-label="A row for each">
-          ${KINDS.map((kind) => chip(`by ${kind}`, by.split(":")[0] === kind, { by: kind }))}
+        <span role="group" aria-label="Group by">
+          ${GROUPINGS.map((kind) => chip(`by ${kind}`, by.split(":")[0] === kind, { by: kind }))}
         </span>
         <span role="group" aria-label="Time">
-          ${SPANS.map((n) => chip(count(n, "day"), n === days, { days: n }))}
+          ${PERIODS.map((n) => chip(count(n, "day"), n === days, { days: n }))}
         </span>
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${doc?.rows.length === 0 && html`<p class="quiet">No attempt has finished in this time.</p>`}
+      ${doc?.rows.length === 0 && html`<p class="quiet">No attempts finished in this period.</p>`}
       ${
         doc?.rows.length > 0 &&
         html`
@@ -57,16 +59,16 @@ export function Costs({ workspace, query }) {
                   ${[
                     by.split(":")[0],
                     "runs",
-                    "processor",
+                    "CPU time",
                     "share",
-                    "a run",
+                    "per run",
                     "over time",
                     "memory",
-                    "highest",
+                    "peak",
                     "over time",
                     "read",
                     "written",
-                  ].map((head, i) => html`<th key=${i}>${head}</th>`)}
+                  ].map((heading, i) => html`<th key=${i}>${heading}</th>`)}
                 </tr>
               </thead>
               <tbody>
@@ -102,13 +104,15 @@ export function Costs({ workspace, query }) {
             doc.more > 0 &&
             html`
               <p class="wait">
-                ${count(doc.more, "smaller row")} not shown. The sum and the CSV have them.
+                ${count(doc.more, "smaller row")} not shown. They are included in the total and the
+                CSV.
               </p>
             `
           }
           <p class="quiet">
-            Finished attempts count. "A run" and "memory" are medians, and a percentage compares the
-            later half of the runs with the earlier half. <a href="docs/costs">What is measured</a>
+            Only finished attempts are counted. "Per run" and "memory" are medians, and a percentage
+            compares the later half of the runs with the earlier half.${" "}
+            <a href="docs/costs">What is measured</a>
           </p>
         `
       }
@@ -128,7 +132,7 @@ function Row({ row: r, name, total }) {
       <td>${duration(r.cpuMs)}</td>
       <td>${total && `${share} %`}</td>
       <td>${duration(r.cpuMsMedian)}<${Trend} percent=${total && r.cpuTrend} /></td>
-      <td><${Bars} values=${r.cpuMsOverTime} name="Processor time" text=${duration} /></td>
+      <td><${Bars} values=${r.cpuMsOverTime} name="CPU time" text=${duration} /></td>
       <td>
         ${r.memoryMedian > 0 && bytes(r.memoryMedian)}
         <${Trend} percent=${total && r.memoryTrend} />
@@ -145,23 +149,23 @@ function Row({ row: r, name, total }) {
 
 function Trend({ percent }) {
   return (
-    Math.abs(percent ?? 0) >= NOISE &&
+    Math.abs(percent ?? 0) >= MIN_TREND &&
     html` <span class="quiet">${percent > 0 ? "+" : "−"}${Math.abs(percent)} %</span>`
   );
 }
 
-/** A bar for each part of the time, the latest at the right. */
+/** A sparkline with one bar per interval, the latest on the right. */
 function Bars({ values, name, text }) {
-  const most = Math.max(...values);
-  const said = `${name}: the highest bar is ${text(most)}`;
+  const max = Math.max(...values);
+  const label = `${name}: the highest bar is ${text(max)}`;
   const path = values
-    .map((n, i) => (n > 0 ? `M${3 * i + 1} 18v-${Math.max(1, (18 * n) / most).toFixed(1)}` : ""))
+    .map((n, i) => (n > 0 ? `M${3 * i + 1} 18v-${Math.max(1, (18 * n) / max).toFixed(1)}` : ""))
     .join("");
   return (
-    most > 0 &&
+    max > 0 &&
     html`
-      <svg viewBox="0 0 ${3 * values.length} 18" role="img" aria-label=${said}>
-        <title>${said}</title>
+      <svg viewBox="0 0 ${3 * values.length} 18" role="img" aria-label=${label}>
+        <title>${label}</title>
         <path d=${path} />
       </svg>
     `

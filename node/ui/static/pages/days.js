@@ -1,24 +1,24 @@
-// The last 30 days: a row for each workflow, a cell for each day.
+// The last 30 days, with a row for each workflow and a cell for each day.
 
-import { along } from "../arrow-keys.js";
+import { focusWithArrowKeys } from "../arrow-keys.js";
+import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
-import { count } from "../format.js";
 import { html, useEffect, useRef } from "../view.js";
 
 const DAYS = 30;
-const BAD = ["failed", "abandoned"];
-const DAY = new Intl.DateTimeFormat([], { month: "short", day: "numeric" });
-const WORDS = ["completed", "failed", "abandoned", "cancelled", "running", "waiting", "queued"];
+const FAILED_STATES = ["failed", "abandoned"];
+const DAY_FORMAT = new Intl.DateTimeFormat([], { month: "short", day: "numeric" });
+const STATES = ["completed", "failed", "abandoned", "cancelled", "running", "waiting", "queued"];
 
-/** What a day looks like: the worst that has happened, and in words. */
-export function dayOf(counts) {
-  const states = WORDS.filter((state) => counts?.[state]);
+/** Returns a day's worst state, the share of runs in it, and a description. */
+export function summarizeDay(counts) {
+  const states = STATES.filter((state) => counts?.[state]);
   if (states.length === 0) return { kind: "", text: "no runs" };
-  const kind = BAD.some((state) => counts[state]) ? "failed" : states[0];
+  const kind = FAILED_STATES.some((state) => counts[state]) ? "failed" : states[0];
   const share =
     kind === "failed"
-      ? BAD.reduce((n, state) => n + (counts[state] ?? 0), 0) /
+      ? FAILED_STATES.reduce((n, state) => n + (counts[state] ?? 0), 0) /
         states.reduce((n, state) => n + counts[state], 0)
       : 1;
   return {
@@ -35,10 +35,11 @@ export function Days({ workspace }) {
     60_000,
   );
   const rows = Object.entries(doc?.workflows ?? {}).sort(([a], [b]) => a.localeCompare(b));
-  const box = useRef(null);
+  const scroller = useRef(null);
+  // Scroll to today.
   useEffect(() => {
-    if (box.current) box.current.scrollLeft = box.current.scrollWidth;
-  }, [rows.length > 0]); // today is in sight
+    if (scroller.current) scroller.current.scrollLeft = scroller.current.scrollWidth;
+  }, [rows.length > 0]);
   const shortNames = Object.fromEntries(
     rows.map(([name]) => [
       name,
@@ -64,14 +65,14 @@ export function Days({ workspace }) {
       ${
         rows.length > 0 &&
         html`
-          <div class="wide" ref=${box}>
+          <div class="wide" ref=${scroller}>
             <table class="days">
               <thead>
                 <tr>
                   <th>${count(rows.length, "workflow")}</th>
                   ${doc.days.map((at, i) =>
                     (doc.days.length - 1 - i) % 7 === 0
-                      ? html`<th key=${at}>${DAY.format(at)}</th>`
+                      ? html`<th key=${at}>${DAY_FORMAT.format(at)}</th>`
                       : html`<td key=${at}></td>`,
                   )}
                 </tr>
@@ -79,11 +80,11 @@ export function Days({ workspace }) {
               <tbody>
                 ${rows.map(
                   ([name, days]) => html`
-                    <tr key=${name} onKeyDown=${along}>
+                    <tr key=${name} onKeyDown=${focusWithArrowKeys}>
                       <th scope="row" title=${name}>${shortNames[name]}</th>
                       ${days.map((counts, i) => {
-                        const { kind, share, text } = dayOf(counts);
-                        const said = `${DAY.format(doc.days[i])}: ${text}`;
+                        const { kind, share, text } = summarizeDay(counts);
+                        const label = `${DAY_FORMAT.format(doc.days[i])}: ${text}`;
                         return html`
                           <td key=${i}>
                             ${
@@ -91,10 +92,15 @@ export function Days({ workspace }) {
                                 ? html`
                                   <a
                                     href=${link(name, i)}
-                                    title=${said}
-                                    aria-label=${said}
+                                    title=${label}
+                                    aria-label=${label}
                                     tabindex=${
-                                      i === days.findLastIndex((some) => dayOf(some).kind) ? 0 : -1
+                                      i ===
+                                      days.findLastIndex(
+                                        (dayCounts) => summarizeDay(dayCounts).kind,
+                                      )
+                                        ? 0
+                                        : -1
                                     }
                                   >
                                     <i

@@ -1,63 +1,63 @@
-// Changes when a schedule starts its workflow, or deletes it.
+// The form that edits a schedule's timing or deletes the schedule.
 
-import { insist, sentence } from "../api.js";
-import { later } from "../toasts.js";
-import { useLack } from "../permissions.js";
+import { errorMessage, postIdempotent } from "../api.js";
 import { duration } from "../format.js";
+import { useDeniedReason } from "../permissions.js";
+import { undoable } from "../toasts.js";
 import { html, useState } from "../view.js";
-import { CalendarChoice } from "./calendars.js";
-import { timing } from "./new-schedule.js";
+import { CalendarPicker } from "./calendars.js";
+import { parseTiming } from "./new-schedule.js";
 
-const SPANS = [
+const UNITS = [
   ["d", 86_400_000],
   ["h", 3_600_000],
   ["m", 60_000],
 ];
 
-/** A time in ms as timing reads it. */
-export function spanText(ms) {
-  const [unit, one] = SPANS.find(([, size]) => ms % size === 0) ?? [];
-  return unit ? `${ms / one}${unit}` : duration(ms);
+/** Formats an interval in ms in the syntax that parseTiming accepts. */
+export function formatInterval(ms) {
+  const [unit, unitMs] = UNITS.find(([, size]) => ms % size === 0) ?? [];
+  return unit ? `${ms / unitMs}${unit}` : duration(ms);
 }
 
-export function Change({ workspace, name, schedule: s, done }) {
-  const [when, setWhen] = useState(s.cron ?? spanText(s.every ?? 0));
+export function EditSchedule({ workspace, name, schedule: s, done }) {
+  const [when, setWhen] = useState(s.cron ?? formatInterval(s.every ?? 0));
   const [zone, setZone] = useState(s.timezone);
   const [days, setDays] = useState({ calendar: s.calendar ?? "", freeDay: s.freeDay ?? "" });
   const [problem, setProblem] = useState("");
-  const lack = useLack("submit");
+  const denied = useDeniedReason("submit");
   if (s.each) return null;
   if (s.declared) {
     return html`
       <div>
-        <h3>Change</h3>
-        <p class="quiet">This schedule is in the code of ${s.module}: change it there.</p>
+        <h3>Edit</h3>
+        <p class="quiet">This schedule is declared in ${s.module}. Edit it there.</p>
       </div>
     `;
   }
-  const given = timing(when);
-  const zoned = given.cron !== undefined || days.calendar !== "";
+  const timing = parseTiming(when);
+  const needsZone = timing.cron !== undefined || days.calendar !== "";
   const save = () =>
-    insist("/api/update_schedule", {
+    postIdempotent("/api/update_schedule", {
       workspaceId: workspace,
       name,
-      ...given,
+      ...timing,
       ...days,
-      ...(zoned && { timezone: zone }),
+      ...(needsZone && { timezone: zone }),
     }).then(
       () => {
         setProblem("");
         done();
       },
-      (error) => setProblem(sentence(error)),
+      (error) => setProblem(errorMessage(error)),
     );
   const remove = () =>
-    later(`Deletes ${name}`, () =>
-      insist("/api/delete_schedule", { workspaceId: workspace, name }),
+    undoable(`Deleting ${name}`, () =>
+      postIdempotent("/api/delete_schedule", { workspaceId: workspace, name }),
     ).then(done);
   return html`
     <div>
-      <h3>Change</h3>
+      <h3>Edit</h3>
       <p>
         <input
           type="text"
@@ -66,7 +66,7 @@ export function Change({ workspace, name, schedule: s, done }) {
           onInput=${(event) => setWhen(event.target.value)}
         />${" "}
         ${
-          zoned &&
+          needsZone &&
           html`
             <input
               type="text"
@@ -77,10 +77,10 @@ export function Change({ workspace, name, schedule: s, done }) {
           `
         }
       </p>
-      <${CalendarChoice} value=${days} set=${setDays} />
+      <${CalendarPicker} value=${days} onChange=${setDays} />
       <p>
-        <button disabled=${lack !== ""} title=${lack} onClick=${save}>Save</button>${" "}
-        <button disabled=${lack !== ""} title=${lack} onClick=${remove}>Delete</button>
+        <button disabled=${denied !== ""} title=${denied} onClick=${save}>Save</button>${" "}
+        <button disabled=${denied !== ""} title=${denied} onClick=${remove}>Delete</button>
       </p>
       <p class="problem" role="alert">${problem}</p>
     </div>

@@ -1,72 +1,75 @@
-// Failed runs that are alike, as one row.
+// Groups similar failed runs into one row.
 
 import { now } from "../connection.js";
-import { ago, clock } from "../format.js";
+import { ago, timestamp } from "../format.js";
 import { html, useState } from "../view.js";
 
-const DAY = new Intl.DateTimeFormat([], { month: "short", day: "numeric" });
-const ALIKE = 3; // so many become a row of their own
+const DAY_FORMAT = new Intl.DateTimeFormat([], { month: "short", day: "numeric" });
+const MIN_GROUP_SIZE = 3;
 
-/** What a failure has in common with others: the workflow, the task, and the type of the error. The type alone, as messages have numbers and names in them. */
-function kindOf(run) {
+/**
+ * Returns the grouping key of a failure: its workflow, task and error type. Messages are ignored,
+ * because they contain numbers and names.
+ */
+function signatureOf(run) {
   const type = run.error?.match(/^([\w.]+)(:|$)/)?.[1] ?? run.error ?? run.status;
   return { key: `${run.module}/${run.target} ${type} ${run.call?.split("(")[0] ?? ""}`, type };
 }
 
-/** The runs in their order, each as { key, runs }. Those that are alike stand where the newest of them is. */
-export function grouped(runs) {
-  const kinds = new Map();
+/** Groups runs into { key, runs }, newest first. A group is placed at its newest run. */
+export function groupFailures(runs) {
+  const groups = new Map();
   for (const run of runs) {
-    const { key, type } = kindOf(run);
-    if (!kinds.has(key)) kinds.set(key, { key, type, runs: [] });
-    kinds.get(key).runs.push(run);
+    const { key, type } = signatureOf(run);
+    if (!groups.has(key)) groups.set(key, { key, type, runs: [] });
+    groups.get(key).runs.push(run);
   }
-  return [...kinds.values()]
-    .flatMap((kind) =>
-      kind.runs.length >= ALIKE
-        ? [kind]
-        : kind.runs.map((run) => ({ key: run.runId, runs: [run] })),
+  return [...groups.values()]
+    .flatMap((group) =>
+      group.runs.length >= MIN_GROUP_SIZE
+        ? [group]
+        : group.runs.map((run) => ({ key: run.runId, runs: [run] })),
     )
     .sort((a, b) => b.runs[0].createdAt - a.runs[0].createdAt);
 }
 
-/** more says that the list has an end, behind which there may be others. row draws a single run. */
-export function Failures({ runs, more, selected, choose, row }) {
-  return grouped(runs).map((kind) =>
-    kind.runs.length === 1
-      ? row(kind.runs[0])
+/** more means that the list is truncated. row renders a single run. */
+export function Failures({ runs, more, selected, onSelect, row }) {
+  return groupFailures(runs).map((group) =>
+    group.runs.length === 1
+      ? row(group.runs[0])
       : html`
-        <${Alike}
-          key=${kind.key}
-          ...${kind}
+        <${FailureGroup}
+          key=${group.key}
+          ...${group}
           more=${more}
           selected=${selected}
-          choose=${choose}
+          onSelect=${onSelect}
           row=${row}
         />
       `,
   );
 }
 
-function Alike({ type, runs, more, selected, choose, row }) {
+function FailureGroup({ type, runs, more, selected, onSelect, row }) {
   const [open, setOpen] = useState(false);
   const [newest, oldest] = [runs[0], runs.at(-1)];
-  const all = runs.every((run) => selected.has(run.runId));
+  const allSelected = runs.every((run) => selected.has(run.runId));
   const messages = new Set(runs.map((run) => run.error));
   return html`
-    <div class=${all ? "row chosen" : "row"} role="listitem">
+    <div class=${allSelected ? "row chosen" : "row"} role="listitem">
       <input
         type="checkbox"
         aria-label=${`Select ${runs.length} runs of ${newest.target}`}
-        checked=${all}
-        onChange=${() => choose(runs, !all)}
+        checked=${allSelected}
+        onChange=${() => onSelect(runs, !allSelected)}
       />
-      <button class="alike" aria-expanded=${open} onClick=${() => setOpen(!open)}>
+      <button class="failure-group" aria-expanded=${open} onClick=${() => setOpen(!open)}>
         <span class="what">
           <i class="state failed" role="img" aria-label="failed"></i>
           <b>${newest.target}</b>${" "}
           <span class="quiet">
-            ${runs.length}${more ? " or more" : ""} × since ${DAY.format(oldest.createdAt)}
+            ${runs.length}${more ? " or more" : ""} × since ${DAY_FORMAT.format(oldest.createdAt)}
           </span>
         </span>
         <span class="why bad">
@@ -74,7 +77,7 @@ function Alike({ type, runs, more, selected, choose, row }) {
           ${newest.call && html` <span class="quiet">in ${newest.call.split("(")[0]}</span>`}
         </span>
         <span class="took quiet">${open ? "Hide" : "Show all"}</span>
-        <time class="quiet" title=${`the newest ${clock(newest.createdAt)}`}>
+        <time class="quiet" title=${`most recent: ${timestamp(newest.createdAt)}`}>
           ${ago(now.value - newest.createdAt)}
         </time>
       </button>

@@ -1,9 +1,10 @@
-// The filter line of the runs, with chips that write into it, and the lines that were saved in this browser.
+// The filter bar of the run list: the query input, chips that edit it, and views saved in this
+// browser.
 
 import { topic } from "../api.js";
-import { factOf, toggled, withFact, wordsOf } from "../filter.js";
+import { getTerm, splitTerms, toggleState, withTerm } from "../filter.js";
 import { useLive } from "../live.js";
-import { refine } from "../router.js";
+import { updateQuery } from "../router.js";
 import { html, useEffect, useRef, useState } from "../view.js";
 
 const STATES = { failed: "Failed", running: "Running", waiting: "Waiting for you" };
@@ -14,30 +15,32 @@ const TIMES = {
   "7d": "The last 7 days",
   "30d": "The last 30 days",
 };
-const SELDOM = 60_000;
+const POLL_INTERVAL = 60_000;
 
-/** runs are those in view: the chips offer their people and labels. */
-export function Line({ workspace, line, runs, flows }) {
-  const [typed, setTyped] = useState(line);
+/** runs are the listed runs. The chips offer their users and labels. */
+export function FilterBar({ workspace, query, runs, workflows }) {
+  const [input, setInput] = useState(query);
   const timer = useRef(0);
-  const sent = useRef(null); // what was typed and is in the address now: the field goes on, with its spaces
+  // The query last written to the URL, which must not overwrite the untrimmed input.
+  const sent = useRef(null);
   useEffect(() => {
-    if (line !== sent.current) setTyped(line);
+    if (query !== sent.current) setInput(query);
     sent.current = null;
-  }, [line]);
-  useEffect(() => () => clearTimeout(timer.current), []); // or it would write into the address of the next view
-  const type = (event) => {
+  }, [query]);
+  // A pending timer would modify the next view's URL.
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const onInput = (event) => {
     const text = event.target.value;
-    setTyped(text);
+    setInput(text);
     clearTimeout(timer.current);
-    timer.current = setTimeout(() => refine({ q: (sent.current = text.trim()) }), 250);
+    timer.current = setTimeout(() => updateQuery({ q: (sent.current = text.trim()) }), 250);
   };
-  const nodes = useLive("/api/nodes", SELDOM).value?.nodes ?? [];
+  const nodes = useLive("/api/nodes", POLL_INTERVAL).value?.nodes ?? [];
   const deployed = Object.entries(
-    useLive(topic("workspaces", workspace, "deployments"), SELDOM).value ?? {},
+    useLive(topic("workspaces", workspace, "deployments"), POLL_INTERVAL).value ?? {},
   );
-  const named = Object.values(flows ?? {}).map((f) => f.target);
-  const words = wordsOf(line);
+  const targets = Object.values(workflows ?? {}).map((f) => f.target);
+  const terms = splitTerms(query);
   return html`
     <div class="filter">
       <input
@@ -47,120 +50,130 @@ export function Line({ workspace, line, runs, flows }) {
         placeholder="failed 4711 by:ann since:2d"
         spellcheck="false"
         autocomplete="off"
-        value=${typed}
-        onInput=${type}
+        value=${input}
+        onInput=${onInput}
       />
       ${Object.entries(STATES).map(
         ([state, text]) => html`
           <button
             key=${state}
             class="chip"
-            aria-pressed=${words.includes(state)}
-            onClick=${() => refine({ q: toggled(line, state) })}
+            aria-pressed=${terms.includes(state)}
+            onClick=${() => updateQuery({ q: toggleState(query, state) })}
           >
             <i class=${`state ${state}`}></i>${text}
           </button>
         `,
       )}
-      <${Fact}
-        line=${line}
+      <${TermChip}
+        query=${query}
         name="workflow"
         title="Workflow"
-        values=${Object.values(flows ?? {}).map((f) =>
-          named.filter((n) => n === f.target).length > 1 ? `${f.module}/${f.target}` : f.target,
+        values=${Object.values(workflows ?? {}).map((f) =>
+          targets.filter((n) => n === f.target).length > 1 ? `${f.module}/${f.target}` : f.target,
         )}
       />
-      <${Fact} line=${line} name="by" title="Person" values=${runs.map((r) => r.by)} />
-      <${Fact} line=${line} name="node" title="Node" values=${nodes.map((n) => n.name)} />
-      <${Fact}
-        line=${line}
+      <${TermChip} query=${query} name="by" title="Person" values=${runs.map((r) => r.by)} />
+      <${TermChip} query=${query} name="node" title="Node" values=${nodes.map((n) => n.name)} />
+      <${TermChip}
+        query=${query}
         name="version"
         title="Version"
         values=${deployed.flatMap(([name, d]) =>
           d.versions.slice(0, 20).map((v) => `${name}@${v.version}`),
         )}
       />
-      <${Fact}
-        line=${line}
+      <${TermChip}
+        query=${query}
         name="label"
         title="Label"
         values=${runs.flatMap((r) => Object.entries(r.labels ?? {}).map((pair) => pair.join("=")))}
       />
-      <${Fact} line=${line} name="since" title="Time" values=${Object.keys(TIMES)} texts=${TIMES} />
-      <${Saved} workspace=${workspace} line=${line} />
+      <${TermChip}
+        query=${query}
+        name="since"
+        title="Time"
+        values=${Object.keys(TIMES)}
+        labels=${TIMES}
+      />
+      <${SavedViews} workspace=${workspace} query=${query} />
     </div>
   `;
 }
 
-/** A chip that puts a fact into the line, such as by:ann, or takes it out. It is not there if there is nothing to choose. */
-function Fact({ line, name, title, values, texts = {} }) {
-  const given = factOf(line, name);
-  const choice = [
+/** A chip that sets or clears a term such as by:ann. Hidden if there are no options. */
+function TermChip({ query, name, title, values, labels = {} }) {
+  const current = getTerm(query, name);
+  const options = [
     ...new Set([
-      given,
+      current,
       ...(name === "since"
         ? values
         : values.slice().sort((a, b) => String(a).localeCompare(b, undefined, { numeric: true }))),
     ]),
   ].filter(Boolean);
-  if (choice.length === 0) return null;
+  if (options.length === 0) return null;
   return html`
     <select
-      class=${given ? "chip given" : "chip"}
+      class=${current ? "chip given" : "chip"}
       aria-label=${title}
-      value=${given}
-      onChange=${(event) => refine({ q: withFact(line, name, event.target.value) })}
+      value=${current}
+      onChange=${(event) => updateQuery({ q: withTerm(query, name, event.target.value) })}
     >
-      <option value="">${given ? `${title}: any` : title}</option>
-      ${choice.map(
-        (value) => html`<option key=${value} value=${value}>${texts[value] ?? value}</option>`,
+      <option value="">${current ? `${title}: any` : title}</option>
+      ${options.map(
+        (value) => html`<option key=${value} value=${value}>${labels[value] ?? value}</option>`,
       )}
     </select>
   `;
 }
 
-/** Lines that this browser remembers. */
-function Saved({ workspace, line }) {
+/** Queries saved in localStorage. */
+function SavedViews({ workspace, query }) {
   const key = `lines ${workspace}`;
-  const [lines, setLines] = useState(() => remembered(key));
-  useEffect(() => setLines(remembered(key)), [key]);
-  const keep = (changed) => {
-    setLines(changed);
+  const [queries, setQueries] = useState(() => loadSaved(key));
+  useEffect(() => setQueries(loadSaved(key)), [key]);
+  const save = (changed) => {
+    setQueries(changed);
     try {
       localStorage.setItem(key, JSON.stringify(changed));
     } catch {
-      /* the browser keeps nothing: the lines are there until the page is closed */
+      /* storage is unavailable, so they last until the page is closed */
     }
   };
   return html`
-    ${lines.map(
+    ${queries.map(
       (saved) => html`
         <button
           key=${saved}
           class="chip saved"
-          aria-pressed=${saved === line}
-          onClick=${() => refine({ q: saved === line ? "" : saved })}
+          aria-pressed=${saved === query}
+          onClick=${() => updateQuery({ q: saved === query ? "" : saved })}
         >
           ${saved}
         </button>
       `,
     )}
     ${
-      line &&
+      query &&
       html`
         <button
           class="plain"
           onClick=${() =>
-            keep(lines.includes(line) ? lines.filter((l) => l !== line) : [...lines, line])}
+            save(
+              queries.includes(query)
+                ? queries.filter((other) => other !== query)
+                : [...queries, query],
+            )}
         >
-          ${lines.includes(line) ? "Forget this view" : "Save this view"}
+          ${queries.includes(query) ? "Remove saved view" : "Save this view"}
         </button>
       `
     }
   `;
 }
 
-function remembered(key) {
+function loadSaved(key) {
   try {
     return JSON.parse(localStorage.getItem(key) ?? "[]");
   } catch {

@@ -1,18 +1,18 @@
-// The log of one run, at full size. What is shown of it is in the address, so that it can be sent to a colleague.
+// The full-page log of a run. Its filters are stored in the URL, so that it can be shared.
 
 import { Log } from "../log/log.js";
-import { heading, href, refine } from "../router.js";
+import { href, pageTitle, updateQuery } from "../router.js";
 import { useRun } from "../run/use-run.js";
 import { html, useEffect } from "../view.js";
 
 export function LogPage({ workspace, parts: [run], query }) {
   const { model, changed, problem } = useRun(workspace, run);
-  const version = changed.value; // has the page drawn again after a change of the model
+  const version = changed.value; // subscribes to model changes
   const step = model.root;
   useEffect(() => {
-    heading.value = step ? `${step.name} · output` : "";
+    pageTitle.value = step ? `${step.name} · output` : "";
     return () => {
-      heading.value = "";
+      pageTitle.value = "";
     };
   }, [step?.name]);
   if (problem) {
@@ -45,8 +45,8 @@ export function LogPage({ workspace, parts: [run], query }) {
         run=${run}
         model=${model}
         version=${version}
-        wanted=${{ q, level, steps: steps ?? "", line }}
-        want=${refine}
+        view=${{ q, level, steps: steps ?? "", line }}
+        onViewChange=${updateQuery}
       />
     </div>
   `;

@@ -1,16 +1,18 @@
-// How busy a machine is, now and in the last hour.
+// A machine's resource usage, now and over the last hour.
 
 import { bytes } from "../format.js";
 import { html } from "../view.js";
 
-const HOUR = 60;
+const MINUTES_PER_HOUR = 60;
 
-/** Percents of the last minutes as a line. The latest is at the right. */
-function Line({ values, name }) {
-  const points = values.map((percent, i) => `${HOUR - values.length + i},${20 - percent / 5}`);
+/** Plots one percentage per minute, the latest on the right. */
+function Sparkline({ values, name }) {
+  const points = values.map(
+    (percent, i) => `${MINUTES_PER_HOUR - values.length + i},${20 - percent / 5}`,
+  );
   return html`
     <svg
-      viewBox="0 0 ${HOUR - 1} 20"
+      viewBox="0 0 ${MINUTES_PER_HOUR - 1} 20"
       preserveAspectRatio="none"
       role="img"
       aria-label=${`${name}: ${values.at(-1)} % now, at most ${Math.max(...values)} % in the last hour`}
@@ -21,12 +23,12 @@ function Line({ values, name }) {
   `;
 }
 
-export function Machine({ use }) {
-  if (!use || use.cpu.length === 0) return null;
+export function MachineUsage({ usage }) {
+  if (!usage || usage.cpu.length === 0) return null;
   const rows = [
-    ["Processor", `${use.cpu.at(-1)} %`, use.cpu],
-    ["Memory", `${bytes(use.memoryUsed)} of ${bytes(use.memoryTotal)}`, use.memory],
-    ["Disk", `${bytes(use.diskUsed)} of ${bytes(use.diskTotal)}`],
+    ["CPU", `${usage.cpu.at(-1)} %`, usage.cpu],
+    ["Memory", `${bytes(usage.memoryUsed)} of ${bytes(usage.memoryTotal)}`, usage.memory],
+    ["Disk", `${bytes(usage.diskUsed)} of ${bytes(usage.diskTotal)}`],
   ];
   return html`
     <dl class="machine">
@@ -38,9 +40,13 @@ export function Machine({ use }) {
             <dd>
               ${
                 values
-                  ? values.length > 1 && html`<${Line} values=${values} name=${name} />`
+                  ? values.length > 1 && html`<${Sparkline} values=${values} name=${name} />`
                   : html`
-                    <meter max=${use.diskTotal} value=${use.diskUsed} aria-label="Disk"></meter>
+                    <meter
+                      max=${usage.diskTotal}
+                      value=${usage.diskUsed}
+                      aria-label="Disk"
+                    ></meter>
                   `
               }
             </dd>

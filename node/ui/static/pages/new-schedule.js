@@ -1,68 +1,69 @@
-// Has a workflow start again and again, with the arguments in the form above.
+// Creates a schedule for a workflow, with the arguments from the start form.
 
-import { insist, sentence } from "../api.js";
+import { errorMessage, postIdempotent } from "../api.js";
 import { Copyable } from "../copy.js";
-import { useLack } from "../permissions.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
-import { CalendarChoice } from "./calendars.js";
+import { CalendarPicker } from "./calendars.js";
 
-const HERE = Intl.DateTimeFormat().resolvedOptions().timeZone;
-const SPAN = /^(\d+)\s*([mhd])$/;
+const LOCAL_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+const INTERVAL = /^(\d+)\s*([mhd])$/;
 const UNITS = { m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** What a text says of when: { cron } or { every } in ms. The node checks it. */
-export function timing(text) {
-  const [, number, unit] = text.trim().match(SPAN) ?? [];
+/** Parses a schedule's timing into { cron } or { every } in ms. The node validates it. */
+export function parseTiming(text) {
+  const [, number, unit] = text.trim().match(INTERVAL) ?? [];
   return unit ? { every: number * UNITS[unit] } : { cron: text.trim() };
 }
 
-/** read gives the arguments of the form, and what is wrong with them. */
-export function Recurring({ workspace, module, target, open, read }) {
+/** readArguments returns the start form's values and validation errors. */
+export function NewSchedule({ workspace, module, target, open, readArguments }) {
   const [name, setName] = useState(target);
   const [problem, setProblem] = useState("");
   const [when, setWhen] = useState("0 2 * * *");
-  const [zone, setZone] = useState(HERE);
+  const [zone, setZone] = useState(LOCAL_ZONE);
   const [days, setDays] = useState({ calendar: "", freeDay: "" });
-  const lack = useLack("submit");
-  const given = timing(when);
-  const zoned = given.cron !== undefined || days.calendar !== ""; // the zone says when days begin
+  const denied = useDeniedReason("submit");
+  const timing = parseTiming(when);
+  // The zone determines when days start.
+  const needsZone = timing.cron !== undefined || days.calendar !== "";
   const create = async () => {
-    const { given: named, wrong } = read();
-    if (Object.keys(wrong).length > 0) {
-      return setProblem(`First complete the arguments: ${Object.keys(wrong).join(", ")}.`);
+    const { values: named, errors } = readArguments();
+    if (Object.keys(errors).length > 0) {
+      return setProblem(`First complete the arguments: ${Object.keys(errors).join(", ")}.`);
     }
     const namedArguments = Object.fromEntries(
       Object.entries(named).map(([argument, text]) => [argument, ["json", text]]),
     );
     try {
-      await insist("/api/create_schedule", {
+      await postIdempotent("/api/create_schedule", {
         workspaceId: workspace,
         name: name.trim(),
         module,
         target,
         arguments: [],
         namedArguments,
-        ...given,
+        ...timing,
         ...days,
-        ...(zoned && { timezone: zone }),
+        ...(needsZone && { timezone: zone }),
       });
       location.hash = href("schedules");
     } catch (error) {
-      setProblem(sentence(error));
+      setProblem(errorMessage(error));
     }
     return undefined;
   };
-  const press = (event) => {
-    // or the form that this stands in would start the workflow now
+  // Otherwise Enter would submit the enclosing form and start the workflow.
+  const onKeyDown = (event) => {
     if (event.key !== "Enter" || !event.target.matches("input")) return;
     event.preventDefault();
-    if (!lack) create();
+    if (!denied) create();
   };
   const options = {
-    every: given.every !== undefined && when.replace(/\s/g, ""),
-    schedule: given.cron,
-    timezone: zoned && zone,
+    every: timing.every !== undefined && when.replace(/\s/g, ""),
+    schedule: timing.cron,
+    timezone: needsZone && zone,
     calendar: days.calendar,
     free_day: days.freeDay,
   };
@@ -71,10 +72,10 @@ export function Recurring({ workspace, module, target, open, read }) {
     .map(([option, text]) => `${option}="${text}"`)
     .join(", ")})`;
   return html`
-    <details class="commands" open=${open} onKeyDown=${press}>
-      <summary>Start it again and again</summary>
+    <details class="commands" open=${open} onKeyDown=${onKeyDown}>
+      <summary>Run it on a schedule</summary>
       <div class="field">
-        <label for="schedule-name">Name of the schedule</label>
+        <label for="schedule-name">Schedule name</label>
         <input
           id="schedule-name"
           type="text"
@@ -86,8 +87,8 @@ export function Recurring({ workspace, module, target, open, read }) {
         <label for="schedule-when">
           When${" "}
           <span class="quiet">
-            a cron expression, a time such as 15m, 6h or 1d, or words such as "last working day at
-            18:00"
+            a cron expression, an interval such as 15m, 6h or 1d, or a phrase such as "last working
+            day at 18:00"
           </span>
         </label>
         <input
@@ -98,7 +99,7 @@ export function Recurring({ workspace, module, target, open, read }) {
         />
       </div>
       ${
-        zoned &&
+        needsZone &&
         html`
           <div class="field">
             <label for="schedule-zone">Time zone</label>
@@ -111,16 +112,14 @@ export function Recurring({ workspace, module, target, open, read }) {
           </div>
         `
       }
-      <${CalendarChoice} value=${days} set=${setDays} />
+      <${CalendarPicker} value=${days} onChange=${setDays} />
       <p class="problem" role="alert">${problem}</p>
       <p>
-        <button type="button" disabled=${lack !== ""} title=${lack} onClick=${create}>
+        <button type="button" disabled=${denied !== ""} title=${denied} onClick=${create}>
           Create the schedule
         </button>
       </p>
-      <p class="quiet">
-        In the code of the workflow, this does the same with its default arguments:
-      </p>
+      <p class="quiet">To declare the same schedule in code, with the default arguments:</p>
       <${Copyable} text=${code} />
     </details>
   `;

@@ -1,26 +1,27 @@
-// The nodes of the mesh: how many losses it survives, what each one runs, and what is wrong with it.
+// The nodes view: the mesh's fault tolerance, and each node's work and problems.
 
-import { post, sentence, topic } from "../api.js";
+import { errorMessage, post, topic } from "../api.js";
 import { now } from "../connection.js";
-import { useLive } from "../live.js";
-import { useLack } from "../permissions.js";
-import { href } from "../router.js";
 import { bytes, count, duration } from "../format.js";
+import { useLive } from "../live.js";
+import { useDeniedReason } from "../permissions.js";
+import { href } from "../router.js";
 import { html, useState } from "../view.js";
-import { Machine } from "./machine.js";
+import { MachineUsage } from "./machine.js";
 
 export function Nodes({ workspace }) {
   const { value: mesh, problem } = useLive("/api/nodes", 1000);
-  const [all, setAll] = useState(false);
+  const [showAll, setShowAll] = useState(false);
   const queue = useLive(`${topic("workspaces", workspace, "queue")}?limit=1000`, 2000).value;
   const sessions = Object.values(
     useLive(topic("workspaces", workspace, "sessions"), 3000).value ?? {},
   );
-  const asking = new Set(
+  // These runs release their slots.
+  const waitingForInput = new Set(
     Object.values(useLive(topic("workspaces", workspace, "inputs"), 3000).value ?? {}).map(
       (q) => q.runId,
     ),
-  ); // they give back their slots
+  );
   if (!mesh) {
     return html`
       <div class="page"><h1>Nodes</h1>${problem && html`<p class="problem">${problem}</p>`}</div>
@@ -30,7 +31,8 @@ export function Nodes({ workspace }) {
     .filter((e) => e.assignedAt)
     .sort(
       (a, b) =>
-        asking.has(a.runId) - asking.has(b.runId) || a.dependencies.length - b.dependencies.length,
+        waitingForInput.has(a.runId) - waitingForInput.has(b.runId) ||
+        a.dependencies.length - b.dependencies.length,
     );
   const workers = sessions.filter((s) => !mesh.nodes.some((n) => n.name === s.node));
   const past = mesh.nodes.filter((n) => n.past).length;
@@ -40,13 +42,13 @@ export function Nodes({ workspace }) {
         <h1>Nodes</h1>
         <a class="button" href=${href("settings")}>Alerts, secrets, limits</a>
       </div>
-      <${Standing} mesh=${mesh} />
+      <${FaultTolerance} mesh=${mesh} />
       ${
         mesh.insecure &&
         html`
           <p class="problem">
-            Insecure: every machine that reaches this node can run any command on it.${" "}
-            <a href="docs/https#without-encryption">How to change that</a>
+            Insecure: any machine that can reach this node can run any command on it.${" "}
+            <a href="docs/https#without-encryption">How to secure it</a>
           </p>
         `
       }
@@ -57,13 +59,13 @@ export function Nodes({ workspace }) {
       )}
       <div class="nodes">
         ${mesh.nodes
-          .filter((node) => all || !node.past)
+          .filter((node) => showAll || !node.past)
           .map(
             (node) => html`
               <${Node}
                 key=${node.id}
                 node=${node}
-                leads=${node.id === mesh.leader}
+                isLeader=${node.id === mesh.leader}
                 drain=${mesh.drains?.[node.name]}
                 running=${running.filter((e) => e.node === node.name)}
               />
@@ -72,11 +74,11 @@ export function Nodes({ workspace }) {
       </div>
       ${
         past > 0 &&
-        !all &&
+        !showAll &&
         html`
           <p>
-            <button onClick=${() => setAll(true)}>
-              ${count(past, "more node")}, away for more than a day
+            <button onClick=${() => setShowAll(true)}>
+              ${count(past, "more node")}, offline for more than a day
             </button>
           </p>
         `
@@ -103,31 +105,31 @@ export function Nodes({ workspace }) {
   `;
 }
 
-/** How many losses the mesh survives, in one sentence. */
-function Standing({ mesh }) {
+/** States how many node failures the mesh can tolerate. */
+function FaultTolerance({ mesh }) {
   if (!mesh.quorum) {
     return html`
-      <p class="standing bad"><b>This node cannot reach a majority of the voting nodes.</b></p>
+      <p class="health bad"><b>This node cannot reach a majority of the voting nodes.</b></p>
     `;
   }
   const text = mesh.standing ? mesh.standing[0].toUpperCase() + mesh.standing.slice(1) : "";
   return html`
-    <p class=${`standing ${mesh.survives > 0 ? "good" : "wait"}`}><b>${text}</b></p>
+    <p class=${`health ${mesh.survives > 0 ? "good" : "wait"}`}><b>${text}</b></p>
     ${
       mesh.survives === 0 &&
       html`
         <p class="quiet">
-          To add a machine, run <code>coflux join-token</code> here, and the command that it prints
-          there.
+          To add a machine, run <code>coflux join-token</code> here, then run the command it prints
+          on the new machine.
         </p>
       `
     }
   `;
 }
 
-/** A cell for each slot. One that is taken leads to the step that runs in it. */
+/** One cell per slot. A used slot links to the step running in it. */
 function Slots({ slots, used, running }) {
-  if (slots === null) return html`<p class="quiet">did not say how many slots it has</p>`;
+  if (slots === null) return html`<p class="quiet">has not reported its number of slots</p>`;
   if (slots > 64) return html`<meter max=${slots} value=${used}></meter>`;
   return html`
     <div class="slots">
@@ -152,11 +154,11 @@ function Slots({ slots, used, running }) {
   `;
 }
 
-const NAMED = 4; // of what runs on a node
+const MAX_RUNNING = 4; // executions listed by name
 
-/** What runs there, by name: on a phone, nobody can point at a cell. */
+/** Lists the running executions by name, because touch screens cannot hover over a cell. */
 function Running({ running, used }) {
-  const shown = running.slice(0, Math.min(used ?? 0, NAMED));
+  const shown = running.slice(0, Math.min(used ?? 0, MAX_RUNNING));
   return (
     shown.length > 0 &&
     html`
@@ -175,30 +177,32 @@ function Running({ running, used }) {
   );
 }
 
-/** What tasks can need of a node, and how much of it is in use. */
-function Resources({ all }) {
+/** A node's resources, and how much of each is reserved. */
+function Resources({ resources }) {
   const text = (name, n) => (name === "memory" ? bytes(n) : n);
-  const parts = Object.keys(all ?? {})
+  const parts = Object.keys(resources ?? {})
     .sort()
-    .map((name) => `${name} ${text(name, all[name].used)} of ${text(name, all[name].has)}`);
+    .map(
+      (name) => `${name} ${text(name, resources[name].used)} of ${text(name, resources[name].has)}`,
+    );
   return (
     parts.length > 0 &&
     html`<p class="quiet" title="in use by tasks that need it">Reserved: ${parts.join(" · ")}</p>`
   );
 }
 
-function Node({ node, leads, drain, running }) {
-  const away = node.state !== "alive";
+function Node({ node, isLeader, drain, running }) {
+  const down = node.state !== "alive";
   return html`
     <section class="card node">
       <header>
-        <i class=${`state ${away ? "failed" : "completed"}`} title=${node.state}></i>
+        <i class=${`state ${down ? "failed" : "completed"}`} title=${node.state}></i>
         <b>${node.name}</b>
         <span class="quiet">
           ${[
-            leads ? "leader" : node.role === "none" ? "" : node.role,
+            isLeader ? "leader" : node.role === "none" ? "" : node.role,
             node.state,
-            node.self && "this one",
+            node.self && "this node",
           ]
             .filter(Boolean)
             .join(" · ")}
@@ -209,24 +213,29 @@ function Node({ node, leads, drain, running }) {
         html`<${Slots} slots=${node.slots} used=${node.used} running=${running} />`
       }
       <${Running} running=${running} used=${node.used} />
-      <${Machine} use=${node.machine} />
-      <${Resources} all=${node.resources} />
+      <${MachineUsage} usage=${node.machine} />
+      <${Resources} resources=${node.resources} />
       ${
         node.diskFull &&
-        html`<p class="problem">Its disk is full: it takes no more values, files and log lines.</p>`
+        html`
+          <p class="problem">Its disk is full: it accepts no more values, files and log lines.</p>
+        `
       }
       ${
         node.divided &&
-        html`<p class="problem">Its copy of the state differs from those of other nodes.</p>`
+        html`<p class="problem">Its copy of the state has diverged from the other nodes.</p>`
       }
       ${node.leaving && html`<p class="wait">It is being removed, waiting: ${node.leaving}</p>`}
       ${
         node.draining &&
         !node.leaving &&
-        html`<p class="wait">It is being stopped, and takes no new work.</p>`
+        html`<p class="wait">It is shutting down and accepts no new work.</p>`
       }
-      ${node.silentSince && html`<${Silence} node=${node} />`}
-      ${node.hidden && html`<p class="quiet">It serves a workspace that you may not see.</p>`}
+      ${node.silentSince && html`<${UnreachableNotice} node=${node} />`}
+      ${
+        node.hidden &&
+        html`<p class="quiet">It serves a workspace that you do not have access to.</p>`
+      }
       <${Modules} all=${node.modules} />
       ${
         node.role !== "other mesh" &&
@@ -238,17 +247,20 @@ function Node({ node, leads, drain, running }) {
   `;
 }
 
-const FEW = 4; // modules that are listed at once
+const MAX_MODULES = 4; // longer lists are collapsed
 
-/** The modules of a node. Most nodes have the same ones, so only what is wrong with them is shown at once. */
+/**
+ * A node's modules. Most nodes have the same ones, so only those with problems are shown by
+ * default.
+ */
 function Modules({ all }) {
-  const bad = all.filter((m) => m.error || !m.serving || m.refused?.length > 0);
-  const list = (some) => html`
-    <ul>${some.map((m) => html`<${Module} key=${m.name} module=${m} />`)}</ul>
+  const unhealthy = all.filter((m) => m.error || !m.serving || m.refused?.length > 0);
+  const list = (modules) => html`
+    <ul>${modules.map((m) => html`<${Module} key=${m.name} module=${m} />`)}</ul>
   `;
-  if (all.length <= FEW) return list(all);
+  if (all.length <= MAX_MODULES) return list(all);
   return html`
-    ${bad.length > 0 && list(bad)}
+    ${unhealthy.length > 0 && list(unhealthy)}
     <details class="modules">
       <summary class="quiet">${count(all.length, "module")}</summary>
       ${list(all)}
@@ -259,7 +271,7 @@ function Modules({ all }) {
 function Module({ module: m }) {
   const state = m.error
     ? m.serving
-      ? "its last good code serves"
+      ? "serving its last working code"
       : "not served"
     : m.serving
       ? count(m.targets, "target")
@@ -280,14 +292,18 @@ function Module({ module: m }) {
   `;
 }
 
-/** What runs on a silent node goes on, and nothing takes its place, unless a person knows that the machine is off. */
-function Silence({ node }) {
+/**
+ * Executions on an unreachable node are not replaced, unless a user confirms that the machine is
+ * off.
+ */
+function UnreachableNotice({ node }) {
   const [problem, setProblem] = useState("");
-  const lack = useLack("operate");
-  const lost = async () => {
+  const denied = useDeniedReason("operate");
+  const markLost = async () => {
     if (
       !confirm(
-        `Is the machine of ${node.name} off? What it ran is given up and may start elsewhere. If the machine is still running, that work runs twice.`,
+        `Is ${node.name} powered off? Its executions will be abandoned and may restart elsewhere. ` +
+          "If the machine is still running, that work will run twice.",
       )
     ) {
       return;
@@ -295,46 +311,52 @@ function Silence({ node }) {
     try {
       await post("/api/lose_node", { node: node.id });
     } catch (error) {
-      setProblem(sentence(error));
+      setProblem(errorMessage(error));
     }
   };
   return html`
     <p class="wait">
       Out of contact for ${duration(now.value - node.silentSince)}.${" "}
-      <button disabled=${lack !== ""} title=${lack} onClick=${lost}>The machine is off</button>${" "}
+      <button disabled=${denied !== ""} title=${denied} onClick=${markLost}>
+        The machine is off
+      </button>${" "}
       <span class="problem">${problem}</span>
     </p>
   `;
 }
 
-/** Keeps new work away from a machine, and lets it come back. */
+/** Drains a node, or returns it to service. */
 function Drain({ name, drain }) {
   const [problem, setProblem] = useState("");
-  const lack = useLack("operate");
-  const change = () =>
+  const denied = useDeniedReason("operate");
+  const toggle = () =>
     post("/api/drain_node", { node: name, back: Boolean(drain) }).then(
       () => setProblem(""),
-      (error) => setProblem(sentence(error)),
+      (error) => setProblem(errorMessage(error)),
     );
-  const said =
+  const status =
     drain &&
-    `Drained${drain.by ? ` by ${drain.by}` : ""} ${duration(Math.max(0, now.value - drain.at))} ago: it takes no new work. ${drain.busy ? `It is still busy with ${count(drain.busy, "execution")}.` : "Nothing runs there."}`;
+    `Drained${drain.by ? ` by ${drain.by}` : ""} ` +
+      `${duration(Math.max(0, now.value - drain.at))} ago: it accepts no new work. ` +
+      (drain.busy
+        ? `It is still busy with ${count(drain.busy, "execution")}.`
+        : "Nothing is running on it.");
   return html`
     ${
-      said &&
+      status &&
       html`
         <p class="wait">
-          ${said}
+          ${status}
           ${(drain.runs ?? []).map((id) => html` <a key=${id} href=${href("run", [id])}>${id}</a>`)}
         </p>
       `
     }
     <p>
       <button
-        disabled=${lack !== ""}
+        disabled=${denied !== ""}
         aria-label=${drain ? `Back to work: ${name}` : `Drain ${name}`}
-        onClick=${change}
-        title=${lack || `coflux nodes ${drain ? "back" : "drain"} ${name}`}
+        onClick=${toggle}
+        title=${denied || `coflux nodes ${drain ? "back" : "drain"} ${name}`}
       >
         ${drain ? "Back to work" : "Drain"}
       </button>
@@ -354,7 +376,7 @@ function Worker({ worker, drain, running }) {
         </span>
       </header>
       <${Slots} slots=${worker.concurrency} used=${worker.executing} running=${running} />
-      <${Resources} all=${worker.resources} />
+      <${Resources} resources=${worker.resources} />
       <ul>
         ${Object.entries(worker.targets).map(
           ([name, targets]) => html`

@@ -1,16 +1,16 @@
-// What runs ask people: the open questions of the workspace, each with a form to answer.
+// The workspace's open questions, each with a form for the answer.
 
-import { insist, topic } from "../api.js";
+import { postIdempotent, topic } from "../api.js";
 import { now } from "../connection.js";
-import { Field, encode, kindOf, resolve, typed } from "../fields.js";
-import { later } from "../toasts.js";
+import { Field, encode, fieldForSchema, resolveRef, toInputValue } from "../fields.js";
+import { duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { Markdown } from "../markdown.js";
-import { useLack } from "../permissions.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
-import { Beside } from "../run/preview.js";
-import { clock, duration } from "../format.js";
-import { shown } from "../values.js";
+import { Attachments } from "../run/preview.js";
+import { undoable } from "../toasts.js";
+import { inlineValue } from "../values.js";
 import { html, useMemo, useRef, useState } from "../view.js";
 
 export function Questions({ workspace }) {
@@ -26,7 +26,7 @@ export function Questions({ workspace }) {
     <div class="page">
       <h1>Questions</h1>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${value && open.length === 0 && html`<p class="quiet">No run waits for an answer.</p>`}
+      ${value && open.length === 0 && html`<p class="quiet">No runs are waiting for an answer.</p>`}
       ${open.map(
         ([id, { runId }]) => html`
           <${Question}
@@ -41,92 +41,92 @@ export function Questions({ workspace }) {
   `;
 }
 
-/** The fields for an answer: those of an object, or a single one without a name. */
+/** Returns the fields of an answer: one per property of an object, or a single unnamed field. */
 function fieldsOf(doc, id) {
   const schema = doc.schema === null ? undefined : JSON.parse(doc.schema);
-  const s = resolve(schema, schema);
-  const field = (name, one, initial) => {
-    const kind = kindOf(one, schema);
+  const s = resolveRef(schema, schema);
+  const field = (name, property, value) => {
+    const kind = fieldForSchema(property, schema);
     return {
       name,
       field: kind,
       id: `${id}-${name || "answer"}`,
-      start: typed(kind, initial ?? one?.default),
-      label: one?.title ?? name,
-      about: one?.description,
+      initial: toInputValue(kind, value ?? property?.default),
+      label: property?.title ?? name,
+      help: property?.description,
       optional: Boolean(name) && !s.required?.includes(name),
     };
   };
   if (s?.type === "object" && s.properties) {
-    const fields = Object.entries(s.properties).map(([name, one]) =>
-      field(name, one, doc.initial?.[name]),
+    const fields = Object.entries(s.properties).map(([name, property]) =>
+      field(name, property, doc.initial?.[name]),
     );
     if (fields.every((f) => f.field.kind !== "json")) return fields;
   }
   return [field("", schema, doc.initial ?? undefined)];
 }
 
-/** The JSON text of an answer. */
-function answer(fields, elements) {
+/** Returns an answer as JSON. */
+function encodeAnswer(fields, elements) {
   if (!fields[0].name) {
-    return encode(fields[0].field, elements[fields[0].id].value, fields[0].start);
+    return encode(fields[0].field, elements[fields[0].id].value, fields[0].initial);
   }
   const parts = [];
   for (const f of fields) {
     const text = elements[f.id].value;
     if (text !== "" || !f.optional) {
-      parts.push(`${JSON.stringify(f.name)}:${encode(f.field, text, f.start)}`);
+      parts.push(`${JSON.stringify(f.name)}:${encode(f.field, text, f.initial)}`);
     }
   }
   return `{${parts.join(",")}}`;
 }
 
-/** One question with its form; done is called when it has been answered. */
+/** A question and its form. done is called once it has been answered. */
 export function Question({ id, run, done }) {
   const { value: doc } = useLive(topic("inputs", id), 60_000);
   const form = useRef(null);
   const [problem, setProblem] = useState("");
   const [busy, setBusy] = useState(false);
-  const lack = useLack("submit");
+  const denied = useDeniedReason("submit");
   const fields = useMemo(() => doc && fieldsOf(doc, id), [doc]);
   if (!doc) return null;
-  const end = async (how, text, said) => {
+  const respondWith = async (endpoint, text, description) => {
     setProblem("");
     setBusy(true);
-    const what = `${doc.title ?? run.target ?? id}: ${said}`;
-    const sent = await later(what, () =>
-      insist(
-        `/api/${how}`,
+    const toast = `${doc.title ?? run.target ?? id}: ${description}`;
+    const sent = await undoable(toast, () =>
+      postIdempotent(
+        `/api/${endpoint}`,
         `{"inputId":${JSON.stringify(id)}${text === undefined ? "" : `,"value":${text}`}}`,
       ),
     );
     if (sent) done();
     else setBusy(false);
   };
-  const send = (event) => {
+  const onSubmit = (event) => {
     event.preventDefault();
     let text;
     try {
-      text = answer(fields, form.current.elements);
+      text = encodeAnswer(fields, form.current.elements);
     } catch (error) {
       setProblem(error.message);
       return;
     }
-    end("respond_input", text, "sends your answer");
+    respondWith("respond_input", text, "sending your answer");
   };
   const [respond, dismiss] = doc.actions ?? ["Answer", "Decline"];
-  const yesOrNo = fields.length === 1 && !fields[0].name && fields[0].field.kind === "switch";
+  const isBoolean = fields.length === 1 && !fields[0].name && fields[0].field.kind === "switch";
   return html`
-    <form ref=${form} class="card question" data-input=${id} onSubmit=${send}>
+    <form ref=${form} class="card question" data-input=${id} onSubmit=${onSubmit}>
       <div>
         ${doc.title && html`<h2>${doc.title}</h2>`}
         <${Markdown}
-          text=${doc.template.replace(/\{{1,3}(\w+)\}{1,3}/g, (whole, name) =>
-            name in doc.placeholders ? shown(doc.placeholders[name]) : whole,
+          text=${doc.template.replace(/\{{1,3}(\w+)\}{1,3}/g, (match, name) =>
+            name in doc.placeholders ? inlineValue(doc.placeholders[name]) : match,
           )}
         />
         ${
-          !yesOrNo &&
+          !isBoolean &&
           fields.map(
             (f) => html`
               <div class="field" key=${f.id}>
@@ -135,41 +135,41 @@ export function Question({ id, run, done }) {
                     ? html`
                       <label for=${f.id}>
                         ${f.label}
-                        ${f.optional && html`<span class="quiet"> (may be left empty)</span>`}
+                        ${f.optional && html`<span class="quiet"> (optional)</span>`}
                       </label>
                     `
                     : html`<label for=${f.id} class="quiet">Answer</label>`
                 }
-                <${Field} id=${f.id} field=${f.field} start=${f.start} />
-                ${f.about && html`<small class="quiet">${f.about}</small>`}
+                <${Field} id=${f.id} field=${f.field} initial=${f.initial} />
+                ${f.help && html`<small class="quiet">${f.help}</small>`}
               </div>
             `,
           )
         }
         <p class="facts">
           ${
-            yesOrNo
+            isBoolean
               ? html`
                 <button
                   type="button"
                   class="primary"
-                  disabled=${busy || lack !== ""}
-                  title=${lack}
-                  onClick=${() => end("respond_input", "true", "answers Yes")}
+                  disabled=${busy || denied !== ""}
+                  title=${denied}
+                  onClick=${() => respondWith("respond_input", "true", "answering Yes")}
                 >
                   Yes
                 </button>
                 <button
                   type="button"
-                  disabled=${busy || lack !== ""}
-                  title=${lack}
-                  onClick=${() => end("respond_input", "false", "answers No")}
+                  disabled=${busy || denied !== ""}
+                  title=${denied}
+                  onClick=${() => respondWith("respond_input", "false", "answering No")}
                 >
                   No
                 </button>
               `
               : html`
-                <button class="primary" disabled=${busy || lack !== ""} title=${lack}>
+                <button class="primary" disabled=${busy || denied !== ""} title=${denied}>
                   ${respond}
                 </button>
               `
@@ -177,20 +177,20 @@ export function Question({ id, run, done }) {
           <button
             type="button"
             class="dismiss"
-            disabled=${busy || lack !== ""}
-            title=${lack}
-            onClick=${() => end("dismiss_input", undefined, `answers “${dismiss}”`)}
+            disabled=${busy || denied !== ""}
+            title=${denied}
+            onClick=${() => respondWith("dismiss_input", undefined, `answering “${dismiss}”`)}
           >
             ${dismiss}
           </button>
         </p>
         <p class="problem" role="alert">${problem}</p>
-        ${lack && html`<p class="quiet">${lack}</p>`}
+        ${denied && html`<p class="quiet">${denied}</p>`}
         <p class="facts quiet asked">
           <a href=${href("run", [run.runId])}>
             ${run.target ? `${run.target}(${run.arguments ?? ""})` : run.runId}
           </a>
-          <span title=${clock(doc.createdAt)}>
+          <span title=${timestamp(doc.createdAt)}>
             asked ${duration(now.value - doc.createdAt)} ago
           </span>
           ${Object.entries(doc.requires).map(
@@ -198,7 +198,7 @@ export function Question({ id, run, done }) {
           )}
         </p>
       </div>
-      ${doc.files && html`<${Beside} assets=${doc.files} />`}
+      ${doc.files && html`<${Attachments} assets=${doc.files} />`}
     </form>
   `;
 }

@@ -1,22 +1,22 @@
-// One run: the answer on top, its steps on a timeline, the selected step, and what was printed.
+// The run view: the outcome, the timeline of steps, the selected step and the output.
 
 import { get } from "../api.js";
-import { Log } from "../log/log.js";
 import { useLive } from "../live.js";
-import { heading, refine } from "../router.js";
-import { Answer } from "../run/outcome.js";
+import { Log } from "../log/log.js";
+import { pageTitle, updateQuery } from "../router.js";
 import { outcome, useDetails } from "../run/details.js";
 import { Files } from "../run/files.js";
-import { useRun } from "../run/use-run.js";
 import { Graph } from "../run/graph.js";
-import { Head } from "../run/header.js";
+import { Header } from "../run/header.js";
 import { Inspector } from "../run/inspector.js";
 import { Metrics } from "../run/metrics.js";
+import { Outcome } from "../run/outcome.js";
 import { Streams } from "../run/streams.js";
 import { Timeline } from "../run/timeline.js";
+import { useRun } from "../run/use-run.js";
 import { html, useEffect, useState } from "../view.js";
 
-/** What is shown of the steps. The one that the address does not name is the first. */
+/** The tabs. The first is the default. */
 const TABS = {
   "": "Steps",
   graph: "Graph",
@@ -29,26 +29,28 @@ export function Run({ workspace, parts: [run], query }) {
   const tab = query.tab in TABS ? query.tab : "";
   const { path, model, changed, problem } = useRun(workspace, run);
   const [item, select] = useState(null);
-  const [detailed, setDetailed] = useState(false); // of a run with one step, whose row opens and closes its details
-  const version = changed.value; // a component with the same properties is not drawn again, and the model stays the same object
+  // In a single-step run, clicking the row toggles its details.
+  const [detailed, setDetailed] = useState(false);
+  // The model is mutated in place, so children need a changing prop to re-render.
+  const version = changed.value;
   const step = model.root;
   const root = useDetails(path, step).doc;
-  const usual = useLive(
+  const typical = useLive(
     step &&
       `/api/usual?${new URLSearchParams({ workspaceId: workspace, workflow: `${step.module}/${step.name}` })}`,
-    step?.over ? 3_600_000 : 60_000,
+    step?.finished ? 3_600_000 : 60_000,
   ).value;
   useEffect(() => {
-    heading.value = step ? `${step.name} ${step.state}` : "";
+    pageTitle.value = step ? `${step.name} ${step.state}` : "";
     return () => {
-      heading.value = "";
+      pageTitle.value = "";
     };
   }, [step?.name, step?.state]);
-  useEffect(() => watchUnseen(`${path}/1`, step), [path, step?.state]);
-  useKeys();
+  useEffect(() => watchWhileHidden(`${path}/1`, step), [path, step?.state]);
+  useShortcuts();
   useEffect(() => {
     if (model.complete && !item) select(model.reveal(model.cause?.step ?? step));
-  }, [model.complete, step?.over]);
+  }, [model.complete, step?.finished]);
   if (!step) {
     return html`
       <div class="page">
@@ -60,15 +62,15 @@ export function Run({ workspace, parts: [run], query }) {
       </div>
     `;
   }
-  const choose = (wanted) => {
-    refine({ tab: "", stream: "" });
+  const revealStep = (target) => {
+    updateQuery({ tab: "", stream: "" });
     setDetailed(true);
-    select(model.reveal(wanted));
+    select(model.reveal(target));
   };
-  model.usual = usual?.tasks;
-  const failures = () => {
-    refine({ tab: "", stream: "" });
-    model.failures = !model.failures;
+  model.typical = typical?.tasks;
+  const toggleFailures = () => {
+    updateQuery({ tab: "", stream: "" });
+    model.onlyFailures = !model.onlyFailures;
     changed.value++;
   };
   const tabs = html`
@@ -78,7 +80,7 @@ export function Run({ workspace, parts: [run], query }) {
           <button
             key=${name}
             aria-current=${name === tab ? "page" : null}
-            onClick=${() => refine({ tab: name, stream: "" })}
+            onClick=${() => updateQuery({ tab: name, stream: "" })}
           >
             ${title}
           </button>
@@ -86,26 +88,27 @@ export function Run({ workspace, parts: [run], query }) {
       )}
     </nav>
   `;
-  const alone = model.complete && model.steps.size === 1 && tab === ""; // then the output is what people come for
-  const plain = alone && !detailed;
+  // The output matters most in this case.
+  const singleStep = model.complete && model.steps.size === 1 && tab === "";
+  const compact = singleStep && !detailed;
   return html`
-    <div class=${`run ${plain ? "plain" : ""}`}>
-      <${Head}
+    <div class=${`run ${compact ? "plain" : ""}`}>
+      <${Header}
         workspace=${workspace}
         run=${run}
         model=${model}
         version=${version}
         root=${root}
-        failures=${failures}
+        onToggleFailures=${toggleFailures}
       />
       <div class="answers">
-        <${Answer}
+        <${Outcome}
           workspace=${workspace}
           run=${run}
           model=${model}
           version=${version}
           root=${root}
-          choose=${choose}
+          onSelectStep=${revealStep}
         />
       </div>
       <div class=${`middle ${{ metrics: "one", files: "two", streams: "two" }[tab] ?? ""}`}>
@@ -127,7 +130,7 @@ export function Run({ workspace, parts: [run], query }) {
                   model=${model}
                   version=${version}
                   tabs=${tabs}
-                  chosen=${query.stream}
+                  selectedId=${query.stream}
                 />
               `
               : tab === "metrics"
@@ -141,10 +144,10 @@ export function Run({ workspace, parts: [run], query }) {
                       tabs=${tabs}
                       selected=${item}
                       select=${
-                        alone
+                        singleStep
                           ? (row) => {
                               select(row);
-                              setDetailed(plain);
+                              setDetailed(compact);
                             }
                           : select
                       }
@@ -153,7 +156,7 @@ export function Run({ workspace, parts: [run], query }) {
         }
         ${
           item &&
-          !plain &&
+          !compact &&
           (tab === "" || tab === "graph") &&
           html`
             <${Inspector}
@@ -172,24 +175,27 @@ export function Run({ workspace, parts: [run], query }) {
   `;
 }
 
-/** Has the title of a tab out of sight, which follows no stream, say when the run is over. */
-function watchUnseen(path, step) {
-  if (!step || step.over) return undefined;
+/**
+ * Polls while the tab is hidden and its stream is closed, so that the title shows when the run
+ * finishes.
+ */
+function watchWhileHidden(path, step) {
+  if (!step || step.finished) return undefined;
   const timer = setInterval(async () => {
     if (!document.hidden) return;
     const doc = await get(path).catch(() => null);
     const last = doc && Object.entries(doc.executions).sort(([a], [b]) => b - a)[0][1];
     if (last?.completedAt) {
-      heading.value = `${step.name} ${{ value: "completed", cancelled: "cancelled" }[outcome(last.result).type] ?? "failed"}`;
+      pageTitle.value = `${step.name} ${{ value: "completed", cancelled: "cancelled" }[outcome(last.result).type] ?? "failed"}`;
     }
   }, 15_000);
   return () => clearInterval(timer);
 }
 
-/** s goes to the steps, r to the form that runs the workflow again. The output has keys of its own. */
-function useKeys() {
+/** "s" focuses the steps, and "r" opens the rerun form. The log has its own shortcuts. */
+function useShortcuts() {
   useEffect(() => {
-    const press = (event) => {
+    const onKeyDown = (event) => {
       if (
         event.ctrlKey ||
         event.metaKey ||
@@ -206,7 +212,7 @@ function useKeys() {
       if (event.key === "r") target.click();
       else target.focus();
     };
-    addEventListener("keydown", press);
-    return () => removeEventListener("keydown", press);
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
   }, []);
 }

@@ -1,56 +1,57 @@
-// All runs: a histogram of the last day, one filter line, and rows that can be selected.
+// The run list: a histogram of the last day, a filter bar and selectable rows.
 
-import { now } from "../connection.js";
-import { parameters, parseFilter } from "../filter.js";
-import { useLive } from "../live.js";
 import { topic } from "../api.js";
-import { href, refine } from "../router.js";
-import { ago, clock, due, duration } from "../format.js";
+import { now } from "../connection.js";
+import { parseFilter, toParams } from "../filter.js";
+import { ago, dueTime, duration, timestamp } from "../format.js";
+import { useLive } from "../live.js";
+import { href } from "../router.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
+import { BulkActions } from "./bulk-actions.js";
 import { Failures } from "./failures.js";
+import { FilterBar } from "./filter-bar.js";
 import { Histogram } from "./histogram.js";
-import { Line } from "./filter-bar.js";
-import { Selected } from "./bulk-actions.js";
 import { Welcome } from "./welcome.js";
 
-const PAGE = 100;
-const MOST = 500;
+const PAGE_SIZE = 100;
+const MAX_RUNS = 500;
 
-/** What the line selects, looked at anew each minute, as `since:2d` moves with the time. */
-function useFilter(line) {
+/** Parses the filter, and again every minute because `since:2d` is relative. */
+function useFilter(filterText) {
   const minute = Math.floor(now.value / 60_000);
   return useMemo(() => {
     try {
-      return { filter: parseFilter(line, (minute + 1) * 60_000) };
+      return { filter: parseFilter(filterText, (minute + 1) * 60_000) };
     } catch (error) {
-      return { mistake: error.message };
+      return { filterError: error.message };
     }
-  }, [line, minute]);
+  }, [filterText, minute]);
 }
 
 export function Runs({ workspace, query }) {
-  const line = query.q ?? "";
-  const { filter, mistake } = useFilter(line);
-  const [limit, setLimit] = useState(PAGE);
+  const filterText = query.q ?? "";
+  const { filter, filterError } = useFilter(filterText);
+  const [limit, setLimit] = useState(PAGE_SIZE);
   const [selected, setSelected] = useState(new Map());
   const search = new URLSearchParams({
     workspaceId: workspace,
     limit,
-    ...(filter && parameters(filter)),
+    ...(filter && toParams(filter)),
   });
   const { value, problem, refresh } = useLive(filter && `/api/runs?${search}`, 2000);
-  const flows = useLive(topic("workspaces", workspace, "workflows"), 20_000).value;
-  const count = new URLSearchParams({
+  const workflows = useLive(topic("workspaces", workspace, "workflows"), 20_000).value;
+  const histogramParams = new URLSearchParams({
     workspaceId: workspace,
     limit: 1,
     hours: 24,
     ...(filter?.workflow && { workflow: filter.workflow }),
   });
-  const hours = useLive(`/api/runs?${count}`, 10_000).value?.hours; // counting takes longer than listing
+  // Counting is slower than listing.
+  const hours = useLive(`/api/runs?${histogramParams}`, 10_000).value?.hours;
   const last = useRef(null);
-  if (value) last.current = value; // the old rows stay until the new ones are there
+  if (value) last.current = value; // keep the old rows until the new ones load
   const doc = last.current;
-  const choose = (runs, on) =>
+  const onSelect = (runs, on) =>
     setSelected(
       (old) =>
         new Map([
@@ -62,42 +63,51 @@ export function Runs({ workspace, query }) {
     <${Row}
       key=${run.runId}
       run=${run}
-      median=${flows?.[`${run.module}/${run.target}`]?.medianMs}
+      median=${workflows?.[`${run.module}/${run.target}`]?.medianMs}
       selected=${selected.has(run.runId)}
-      choose=${choose}
+      onSelect=${onSelect}
     />
   `;
-  const failures =
+  const onlyFailures =
     filter?.statuses.length > 0 &&
     filter.statuses.every((state) => state === "failed" || state === "abandoned");
-  useKeys();
-  const fresh = useRef(false); // the steps stay until all are done and the person goes on
-  if (value && flows && !line && value.runs.length === 0) fresh.current = true;
-  if (fresh.current && !line) {
+  useShortcuts();
+  const onboarding = useRef(false); // keep the welcome steps until the user navigates away
+  if (value && workflows && !filterText && value.runs.length === 0) onboarding.current = true;
+  if (onboarding.current && !filterText) {
     return html`
       <div class="page"><h1>Runs</h1><${Welcome} workspace=${workspace} runs=${doc.runs} /></div>
     `;
   }
-  const all = doc && doc.runs.length > 0 && doc.runs.every((r) => selected.has(r.runId));
+  const allSelected = doc && doc.runs.length > 0 && doc.runs.every((r) => selected.has(r.runId));
   return html`
     <div class="page runs">
       <div class="top">
         <h1>Runs</h1>
         <a class="button" href=${href("workflows")}>Run a workflow</a>
       </div>
-      ${hours && html`<${Histogram} hours=${hours} line=${line} filter=${filter} />`}
-      <${Line} workspace=${workspace} line=${line} runs=${doc?.runs ?? []} flows=${flows} />
-      ${(mistake || problem) && html`<p class="problem" role="alert">${mistake ?? problem}</p>`}
+      ${hours && html`<${Histogram} hours=${hours} query=${filterText} filter=${filter} />`}
+      <${FilterBar}
+        workspace=${workspace}
+        query=${filterText}
+        runs=${doc?.runs ?? []}
+        workflows=${workflows}
+      />
+      ${
+        (filterError || problem) &&
+        html`<p class="problem" role="alert">${filterError ?? problem}</p>`
+      }
       ${
         selected.size > 0 &&
         html`
-          <${Selected}
+          <${BulkActions}
             workspace=${workspace}
             runs=${[...selected.values()].map(
               (r) => doc.runs.find((d) => d.runId === r.runId) ?? r,
             )}
-            all=${all}
-            choose=${() => setSelected(new Map(all ? [] : doc.runs.map((r) => [r.runId, r])))}
+            all=${allSelected}
+            onSelect=${() =>
+              setSelected(new Map(allSelected ? [] : doc.runs.map((r) => [r.runId, r])))}
             done=${() => {
               setSelected(new Map());
               refresh();
@@ -107,29 +117,35 @@ export function Runs({ workspace, query }) {
       }
       <div class=${value ? "rows" : "rows old"} role="list">
         ${
-          failures && doc
+          onlyFailures && doc
             ? html`
               <${Failures}
                 runs=${doc.runs}
                 more=${Boolean(doc.cursor)}
                 selected=${selected}
-                choose=${choose}
+                onSelect=${onSelect}
                 row=${row}
               />
             `
             : doc?.runs.map(row)
         }
       </div>
-      ${value?.runs.length === 0 && line && html`<p class="quiet">No run is like this.</p>`}
+      ${
+        value?.runs.length === 0 &&
+        filterText &&
+        html`<p class="quiet">No runs match this filter.</p>`
+      }
       ${
         doc?.cursor &&
-        (limit < MOST
+        (limit < MAX_RUNS
           ? html`
-            <p><button onClick=${() => setLimit(Math.min(MOST, limit * 5))}>Show more</button></p>
+            <p>
+              <button onClick=${() => setLimit(Math.min(MAX_RUNS, limit * 5))}>Show more</button>
+            </p>
           `
           : html`
             <p class="quiet">
-              These are the newest ${MOST}. Add until: or another word to see older ones.
+              These are the newest ${MAX_RUNS}. Add until: or another term to see older ones.
             </p>
           `)
       }
@@ -137,17 +153,17 @@ export function Runs({ workspace, query }) {
   `;
 }
 
-function Row({ run, median, selected, choose }) {
-  const over = run.completedAt !== null;
-  const all = (over ? run.completedAt : now.value) - (run.rerunAt ?? run.createdAt);
-  const idle = run.status === "queued" || run.status === "waiting"; // nothing of it runs
+function Row({ run, median, selected, onSelect }) {
+  const finished = run.completedAt !== null;
+  const elapsed = (finished ? run.completedAt : now.value) - (run.rerunAt ?? run.createdAt);
+  const idle = run.status === "queued" || run.status === "waiting"; // nothing is executing
   return html`
     <div class=${selected ? "row chosen" : "row"} role="listitem">
       <input
         type="checkbox"
         aria-label=${`Select run ${run.runId}`}
         checked=${selected}
-        onChange=${() => choose([run], !selected)}
+        onChange=${() => onSelect([run], !selected)}
       />
       <a href=${href("run", [run.runId])}>
         <span class="what">
@@ -161,8 +177,8 @@ function Row({ run, median, selected, choose }) {
           <span class="quiet">
             ${run.arguments ?? ""}
             ${Object.entries(run.labels ?? {}).map((pair) => ` · ${pair.join("=")}`)}
-            ${starterOf(run) && ` · ${starterOf(run)}`}
-            ${run.priority !== undefined && !over && ` · priority ${run.priority}`}
+            ${startedBy(run) && ` · ${startedBy(run)}`}
+            ${run.priority !== undefined && !finished && ` · priority ${run.priority}`}
           </span>
         </span>
         <span
@@ -174,7 +190,7 @@ function Row({ run, median, selected, choose }) {
         ${
           run.startsAt
             ? html`
-              <span class="took quiet" title=${`starts ${due(run.startsAt)}`}>
+              <span class="took quiet" title=${`starts ${dueTime(run.startsAt)}`}>
                 in ${duration(Math.max(0, run.startsAt - now.value))}
               </span>
             `
@@ -184,16 +200,16 @@ function Row({ run, median, selected, choose }) {
                   class="took quiet"
                   title=${
                     run.status === "queued"
-                      ? "queued for so long"
-                      : "started so long ago, and waits for an answer"
+                      ? "Time in the queue"
+                      : "Time since the start; waiting for an answer"
                   }
                 >
-                  waits ${ago(all)}
+                  waiting ${ago(elapsed)}
                 </span>
               `
               : html`
-                <${Took}
-                  ms=${all - (run.waitedMs ?? 0)}
+                <${Duration}
+                  ms=${elapsed - (run.waitedMs ?? 0)}
                   waited=${run.waitedMs ?? 0}
                   median=${median}
                 />
@@ -201,7 +217,7 @@ function Row({ run, median, selected, choose }) {
         }
         <time
           class="quiet"
-          title=${`${run.runId}, started ${clock(run.createdAt)}${run.by || run.schedule ? ` by ${run.by ?? `schedule ${run.schedule}`}` : ""}`}
+          title=${`${run.runId}, started ${timestamp(run.createdAt)}${run.by || run.schedule ? ` by ${run.by ?? `schedule ${run.schedule}`}` : ""}`}
         >
           ${ago(now.value - run.createdAt)}
         </time>
@@ -210,29 +226,32 @@ function Row({ run, median, selected, choose }) {
   `;
 }
 
-/** For how long a run has worked, after it has waited for a while, and how that compares with the median of the workflow, which is the mark in the middle. */
-function Took({ ms, waited, median }) {
-  const said = [
+/**
+ * A run's wait and working time, with a bar that compares the latter to the workflow's median (the
+ * center mark).
+ */
+function Duration({ ms, waited, median }) {
+  const tooltip = [
     median && `usually ${duration(median)}`,
-    waited >= 1000 && `waited ${duration(waited)} beside that`,
+    waited >= 1000 && `also waited ${duration(waited)}`,
   ]
     .filter(Boolean)
     .join("; ");
   return html`
-    <span class="took" title=${said || null}>
+    <span class="took" title=${tooltip || null}>
       ${waited >= 60_000 && html`<span class="quiet">${ago(waited)} +</span>`}
       ${duration(ms)}
-      <i class="against" hidden=${!median}>
+      <i class="vs-median" hidden=${!median}>
         <i style=${{ width: `${median ? Math.min(100, (50 * ms) / median) : 0}%` }}></i>
       </i>
     </span>
   `;
 }
 
-/** j and k go from row to row, x selects one, / goes to the filter. */
-function useKeys() {
+/** "j" and "k" move between rows, "x" selects a row, and "/" focuses the filter. */
+function useShortcuts() {
   useEffect(() => {
-    const press = (event) => {
+    const onKeyDown = (event) => {
       if (
         event.ctrlKey ||
         event.metaKey ||
@@ -242,14 +261,14 @@ function useKeys() {
         return;
       }
       const rows = [...document.querySelectorAll(".rows .row")];
-      const at = rows.findIndex((row) => row.contains(document.activeElement));
+      const index = rows.findIndex((row) => row.contains(document.activeElement));
       if (event.key === "j" || event.key === "k") {
         rows
-          .at(event.key === "j" ? Math.min(at + 1, rows.length - 1) : Math.max(at - 1, 0))
-          ?.querySelector("a, .alike")
+          .at(event.key === "j" ? Math.min(index + 1, rows.length - 1) : Math.max(index - 1, 0))
+          ?.querySelector("a, .failure-group")
           .focus();
       } else if (event.key === "x") {
-        rows[at]?.querySelector("input").click();
+        rows[index]?.querySelector("input").click();
       } else if (event.key === "/") {
         document.getElementById("filter").focus();
       } else {
@@ -257,18 +276,18 @@ function useKeys() {
       }
       event.preventDefault();
     };
-    addEventListener("keydown", press);
-    return () => removeEventListener("keydown", press);
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
   }, []);
 }
 
-/** All commands of a crontab are runs of one workflow, so they are called like their schedules. */
+/** All crontab commands are runs of one workflow, so they are named after their schedules. */
 function nameOf(run) {
   return (run.module === "coflux.shell" && run.schedule) || run.target;
 }
 
-/** The person or schedule that has started a run, unless its name says so. */
-function starterOf(run) {
+/** Returns the user or schedule that started a run, unless the run's name already shows it. */
+function startedBy(run) {
   return (
     run.by ??
     ([nameOf(run), `${run.module}/${run.target}`].includes(run.schedule)

@@ -1,24 +1,27 @@
-// The schedules of the workspace, with their next and latest runs.
+// The workspace's schedules, with their next and recent runs.
 
-import { along } from "../arrow-keys.js";
-import { insist, sentence, topic } from "../api.js";
+import { errorMessage, postIdempotent, topic } from "../api.js";
+import { focusWithArrowKeys } from "../arrow-keys.js";
 import { now } from "../connection.js";
+import { dueTime, duration } from "../format.js";
 import { live, useLive } from "../live.js";
-import { useLack } from "../permissions.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
-import { due, duration } from "../format.js";
 import { html, useState } from "../view.js";
-import { Ahead } from "./upcoming.js";
-import { Calendars, FREE_DAYS } from "./calendars.js";
-import { Change } from "./edit-schedule.js";
+import { Calendars, FREE_DAY_LABELS } from "./calendars.js";
+import { EditSchedule } from "./edit-schedule.js";
+import { Upcoming } from "./upcoming.js";
 
-const MANY = 60; // schedules; of more than these, the states of older runs are not looked up, as each takes a request
+// With more schedules, skip the status of older runs, which takes one request each.
+const MAX_STATUS_LOOKUPS = 60;
 
 export function Schedules({ workspace }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "schedules"), 3000);
-  const flows = useLive(topic("workspaces", workspace, "workflows"), 5000).value ?? {};
-  const halted = useLive("/topics/workspaces", 10_000).value?.[workspace]?.state === "paused";
-  const next = (s) => s.next ?? (s.paused ? Infinity : Number.MAX_VALUE); // what starts next is on top, what is paused at the end
+  const workflows = useLive(topic("workspaces", workspace, "workflows"), 5000).value ?? {};
+  const workspacePaused =
+    useLive("/topics/workspaces", 10_000).value?.[workspace]?.state === "paused";
+  // Soonest first, paused last.
+  const next = (s) => s.next ?? (s.paused ? Infinity : Number.MAX_VALUE);
   const rows = Object.entries(value ?? {}).sort(([a, x], [b, y]) =>
     next(x) === next(y) ? a.localeCompare(b) : next(x) - next(y),
   );
@@ -29,17 +32,17 @@ export function Schedules({ workspace }) {
         <span class="buttons">
           <a class="button" href=${href("triggers")}>Triggers</a>${" "}
           <${PauseAll} workspace=${workspace} />${" "}
-          <${Add} flows=${flows} />
+          <${AddSchedule} workflows=${workflows} />
         </span>
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${!halted && html`<${Ahead} workspace=${workspace} />`}
+      ${!workspacePaused && html`<${Upcoming} workspace=${workspace} />`}
       ${
         value &&
         rows.length === 0 &&
         html`
           <p>
-            Nothing is scheduled. This starts a workflow every night:${" "}
+            Nothing is scheduled. To run a workflow every night:${" "}
             <code>coflux schedules create NAME MODULE/WORKFLOW --cron "0 2 * * *"</code>
           </p>
         `
@@ -52,9 +55,9 @@ export function Schedules({ workspace }) {
               workspace=${workspace}
               name=${name}
               schedule=${s}
-              runs=${flows[`${s.module}/${s.target}`]?.runs ?? []}
-              whole=${rows.length <= MANY}
-              halted=${halted}
+              runs=${workflows[`${s.module}/${s.target}`]?.runs ?? []}
+              lookUpStatus=${rows.length <= MAX_STATUS_LOOKUPS}
+              workspacePaused=${workspacePaused}
               done=${refresh}
             />
           `,
@@ -65,10 +68,10 @@ export function Schedules({ workspace }) {
   `;
 }
 
-/** Leads to the form of a workflow, where schedules are made. */
-function Add({ flows }) {
-  const names = Object.keys(flows).sort();
-  const go = (event) => {
+/** Navigates to a workflow's form, where schedules are created. */
+function AddSchedule({ workflows }) {
+  const names = Object.keys(workflows).sort();
+  const onChange = (event) => {
     location.hash = href("workflows", event.target.value.split(/\/(?=[^/]*$)/), {
       schedule: "new",
     });
@@ -76,7 +79,7 @@ function Add({ flows }) {
   return (
     names.length > 0 &&
     html`
-      <select class="chip" aria-label="Add a schedule" value="" onChange=${go}>
+      <select class="chip" aria-label="Add a schedule" value="" onChange=${onChange}>
         <option value="">Add a schedule</option>
         ${names.map((name) => html`<option key=${name}>${name}</option>`)}
       </select>
@@ -84,15 +87,15 @@ function Add({ flows }) {
   );
 }
 
-/** For maintenance: nothing new starts in the workspace, and a bar on each page says so until somebody ends it. */
+/** Pauses the workspace for maintenance. Every view shows a banner until it is resumed. */
 function PauseAll({ workspace }) {
   const [problem, setProblem] = useState("");
-  const lack = useLack("operate");
+  const denied = useDeniedReason("operate");
   const state = useLive("/topics/workspaces", 10_000).value?.[workspace]?.state;
   const pause = () =>
-    insist("/api/pause_workspace", { workspaceId: workspace }).then(
+    postIdempotent("/api/pause_workspace", { workspaceId: workspace }).then(
       () => live("/topics/workspaces").refresh(),
-      (error) => setProblem(sentence(error)),
+      (error) => setProblem(errorMessage(error)),
     );
   return html`
     <span class="problem" role="alert">${problem}</span>${" "}
@@ -100,10 +103,10 @@ function PauseAll({ workspace }) {
       state !== "paused" &&
       html`
         <button
-          disabled=${lack !== ""}
+          disabled=${denied !== ""}
           title=${
-            lack ||
-            "Nothing new starts in this workspace until somebody resumes it. What runs goes on"
+            denied ||
+            "Nothing new starts in this workspace until someone resumes it. Running work continues"
           }
           onClick=${pause}
         >
@@ -114,26 +117,28 @@ function PauseAll({ workspace }) {
   `;
 }
 
-function Schedule({ workspace, name, schedule: s, runs, whole, halted, done }) {
+function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspacePaused, done }) {
   const [open, setOpen] = useState(false);
   const [problem, setProblem] = useState("");
-  const lack = useLack("submit");
+  const denied = useDeniedReason("submit");
   const unknown =
-    whole && s.past.some((p) => p.runId && !p.status && !runs.some((r) => r.runId === p.runId));
+    lookUpStatus &&
+    s.past.some((p) => p.runId && !p.status && !runs.some((r) => r.runId === p.runId));
+  // Includes the status of older runs.
   const older = useLive(
     unknown
       ? `${topic("workspaces", workspace, "schedules")}?${new URLSearchParams({ name })}`
       : "",
     60_000,
-  ).value?.[name]; // with the states of older runs
-  const act = async (how) => {
+  ).value?.[name];
+  const act = async (endpoint) => {
     setProblem("");
     try {
-      const reply = await insist(`/api/${how}`, { workspaceId: workspace, name });
+      const reply = await postIdempotent(`/api/${endpoint}`, { workspaceId: workspace, name });
       if (reply?.runId) location.hash = href("run", [reply.runId]);
       done();
     } catch (error) {
-      setProblem(sentence(error));
+      setProblem(errorMessage(error));
     }
   };
   return html`
@@ -142,7 +147,7 @@ function Schedule({ workspace, name, schedule: s, runs, whole, halted, done }) {
         <button class="link" aria-expanded=${open} onClick=${() => setOpen(!open)}>
           <b>${name}</b>
         </button>
-        <a class="quiet about" href=${href("workflows", [s.module, s.target])}>${starts(s)}</a>
+        <a class="quiet about" href=${href("workflows", [s.module, s.target])}>${targetLabel(s)}</a>
         <span class="timing">
           ${
             s.each
@@ -155,20 +160,21 @@ function Schedule({ workspace, name, schedule: s, runs, whole, halted, done }) {
             s.calendar &&
             html`
               <span class="quiet calendar">
-                calendar ${s.calendar}${s.freeDay === "skip" ? "" : `, ${FREE_DAYS[s.freeDay]}`}
+                calendar ${s.calendar}
+                ${s.freeDay === "skip" ? "" : `, ${FREE_DAY_LABELS[s.freeDay]}`}
               </span>
             `
           }
         </span>
-        <${Past} past=${s.past} known=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
+        <${RecentRuns} past=${s.past} known=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
         <span
-          class=${s.paused || halted ? "wait next-time" : "next-time"}
+          class=${s.paused || workspacePaused ? "wait next-time" : "next-time"}
           title=${s.next && `in ${duration(Math.max(0, s.next - now.value))}`}
         >
           ${
             s.paused
-              ? paused(s)
-              : halted
+              ? pausedLabel(s)
+              : workspacePaused
                 ? "paused with the workspace"
                 : s.stranded
                   ? html`
@@ -177,41 +183,44 @@ function Schedule({ workspace, name, schedule: s, runs, whole, halted, done }) {
                       href=${href("run", [s.stranded.runId])}
                       title=${s.stranded.reason}
                     >
-                      its run waits
+                      its run is waiting
                     </a>
                   `
                   : s.next
-                    ? due(s.next, s.timezone)
+                    ? dueTime(s.next, s.timezone)
                     : "nothing is due"
           }
         </span>
         <span class="buttons">
           <button
-            disabled=${lack !== ""}
-            title=${lack}
+            disabled=${denied !== ""}
+            title=${denied}
             onClick=${() => act(s.paused ? "resume_schedule" : "pause_schedule")}
           >
             ${s.paused ? "Resume" : "Pause"}
           </button>
-          <button disabled=${lack !== ""} title=${lack} onClick=${() => act("run_schedule")}>
+          <button disabled=${denied !== ""} title=${denied} onClick=${() => act("run_schedule")}>
             Run now
           </button>
         </span>
       </div>
       ${s.blocked && html`<p class="problem">${name} cannot start: ${s.blocked}.</p>`}
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
-      ${open && html`<${Times} workspace=${workspace} name=${name} schedule=${s} done=${done} />`}
+      ${
+        open &&
+        html`<${ScheduleDetails} workspace=${workspace} name=${name} schedule=${s} done=${done} />`
+      }
     </div>
   `;
 }
 
-/** Who has paused it, when, and why. */
-function paused({ pausedBy, pausedAt, reason, timezone }) {
-  return `paused${pausedBy ? ` by ${pausedBy}` : ""}${pausedAt ? `, ${due(pausedAt, timezone)}` : ""}${reason ? `: ${reason}` : ""}`;
+/** Describes who paused a schedule, when and why. */
+function pausedLabel({ pausedBy, pausedAt, reason, timezone }) {
+  return `paused${pausedBy ? ` by ${pausedBy}` : ""}${pausedAt ? `, ${dueTime(pausedAt, timezone)}` : ""}${reason ? `: ${reason}` : ""}`;
 }
 
-/** What it starts: the command of a line of a crontab, or a workflow. */
-function starts({ module, target, arguments: [first] }) {
+/** Returns what a schedule runs: a crontab command or a workflow. */
+function targetLabel({ module, target, arguments: [first] }) {
   const command = module === "coflux.shell" && first?.data;
   return typeof command === "string"
     ? html`
@@ -222,18 +231,18 @@ function starts({ module, target, arguments: [first] }) {
     : `${module}/${target}`;
 }
 
-/** The latest due times as marks: a run in the colour of its state, or that there was none. */
-function Past({ past, known, runs, zone }) {
+/** A marker for each recent due time, showing the state of its run or that it was skipped. */
+function RecentRuns({ past, known, runs, zone }) {
   const last = past.findLast((p) => p.runId);
   return html`
-    <span class="past" onKeyDown=${along}>
+    <span class="past" onKeyDown=${focusWithArrowKeys}>
       ${past.slice(-12).map((p) => {
         const status =
           p.status ??
           runs.find((r) => r.runId === p.runId)?.status ??
           known.find((k) => k.runId === p.runId)?.status ??
           (p.runId ? "unknown" : "cancelled");
-        const text = `${due(p.at, zone)}: ${p.runId ? status.replace("unknown", "started") : `no run, ${p.skipped}`}`;
+        const text = `${dueTime(p.at, zone)}: ${p.runId ? status.replace("unknown", "started") : `no run, ${p.skipped}`}`;
         return p.runId
           ? html`
             <a
@@ -260,8 +269,8 @@ function Past({ past, known, runs, zone }) {
   `;
 }
 
-/** The next due times, and what became of the latest ones. */
-function Times({ workspace, name, schedule, done }) {
+/** The next due times, and the outcomes of the recent ones. */
+function ScheduleDetails({ workspace, name, schedule, done }) {
   const next =
     useLive(`/api/schedule_times?${new URLSearchParams({ workspaceId: workspace, name })}`, 10_000)
       .value?.times ?? [];
@@ -271,17 +280,17 @@ function Times({ workspace, name, schedule, done }) {
         <h3>Next</h3>
         ${
           schedule.paused
-            ? html`<p class="quiet">Nothing, while it is paused.</p>`
-            : next
-                .slice(0, 8)
-                .map(
-                  (at) => html`<p key=${at}>${due(new Date(at).getTime(), schedule.timezone)}</p>`,
-                )
+            ? html`<p class="quiet">None while it is paused.</p>`
+            : next.slice(0, 8).map(
+                (at) => html`
+                  <p key=${at}>${dueTime(new Date(at).getTime(), schedule.timezone)}</p>
+                `,
+              )
         }
       </div>
       <div>
         <h3>Latest</h3>
-        ${schedule.past.length === 0 && html`<p class="quiet">It was not due yet.</p>`}
+        ${schedule.past.length === 0 && html`<p class="quiet">It has not been due yet.</p>`}
         ${schedule.past
           .slice(-8)
           .reverse()
@@ -290,9 +299,11 @@ function Times({ workspace, name, schedule, done }) {
               <p key=${p.at}>
                 ${
                   p.runId
-                    ? html`<a href=${href("run", [p.runId])}>${due(p.at, schedule.timezone)}</a>`
+                    ? html`
+                      <a href=${href("run", [p.runId])}>${dueTime(p.at, schedule.timezone)}</a>
+                    `
                     : html`
-                      ${due(p.at, schedule.timezone)}${" "}
+                      ${dueTime(p.at, schedule.timezone)}${" "}
                       <span class="quiet">no run: ${p.skipped}</span>
                     `
                 }
@@ -300,7 +311,7 @@ function Times({ workspace, name, schedule, done }) {
             `,
           )}
       </div>
-      <${Change} workspace=${workspace} name=${name} schedule=${schedule} done=${done} />
+      <${EditSchedule} workspace=${workspace} name=${name} schedule=${schedule} done=${done} />
     </div>
   `;
 }

@@ -1,9 +1,9 @@
-// Who is told when something goes wrong, which secrets there are, and how much may run at once. Changes are made on the command line.
+// A read-only view of alerts, secrets and concurrency limits. They are changed with the CLI.
 
 import { topic } from "../api.js";
+import { duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
-import { clock, duration } from "../format.js";
 import { html } from "../view.js";
 
 export function Settings({ workspace }) {
@@ -14,40 +14,40 @@ export function Settings({ workspace }) {
         <h1>Alerts, secrets and limits</h1>
         <a class="button" href=${href("nodes")}>Nodes</a>
       </div>
-      <${Part}
+      <${Section}
         title="Alerts"
         doc=${read("alerts")}
-        heads=${["Name", "About", "Sent to", "Latest notice"]}
-        row=${alert}
-        none="Nobody is told when a run fails."
+        headings=${["Name", "Events", "Sent to", "Last notification"]}
+        row=${alertRow}
+        emptyText="No one is notified when a run fails."
         command="coflux alerts create NAME --to ADDRESS"
       />
-      <${Part}
+      <${Section}
         title="Secrets"
         doc=${read("secrets")}
-        heads=${["Name", "Set"]}
-        row=${secret}
-        none="There are no secrets."
+        headings=${["Name", "Set"]}
+        row=${secretRow}
+        emptyText="There are no secrets."
         command="coflux secrets set NAME"
       />
-      <${Part}
+      <${Section}
         title="Limits"
         doc=${read("concurrency")}
-        heads=${["Name", "At once", "Rate", "Running", "Waiting"]}
-        row=${limit}
-        none="Nothing is limited."
+        headings=${["Name", "Concurrency", "Rate", "Running", "Waiting"]}
+        row=${limitRow}
+        emptyText="There are no limits."
         command="coflux concurrency set NAME 3"
       />
     </div>
   `;
 }
 
-function Part({ title, doc: { value, problem }, heads, row, none, command }) {
+function Section({ title, doc: { value, problem }, headings, row, emptyText, command }) {
   const rows = Array.isArray(value)
-    ? value.map((one) => row(one.name, one))
+    ? value.map((item) => row(item.name, item))
     : Object.entries(value ?? {})
         .sort(([a], [b]) => a.localeCompare(b))
-        .map(([name, one]) => row(name, one));
+        .map(([name, item]) => row(name, item));
   return html`
     <section>
       <h2>${title}</h2>
@@ -57,7 +57,9 @@ function Part({ title, doc: { value, problem }, heads, row, none, command }) {
         html`
           <div class="wide">
             <table>
-              <thead><tr>${heads.map((head) => html`<th key=${head}>${head}</th>`)}</tr></thead>
+              <thead>
+                <tr>${headings.map((heading) => html`<th key=${heading}>${heading}</th>`)}</tr>
+              </thead>
               <tbody>
                 ${rows.map(
                   (cells, i) => html`
@@ -73,13 +75,15 @@ function Part({ title, doc: { value, problem }, heads, row, none, command }) {
           </div>
         `
       }
-      <p class="quiet">${value && rows.length === 0 && none} To add one: <code>${command}</code></p>
+      <p class="quiet">
+        ${value && rows.length === 0 && emptyText} To add one: <code>${command}</code>
+      </p>
     </section>
   `;
 }
 
-function alert(name, a) {
-  const about = [
+function alertRow(name, a) {
+  const events = [
     a.on.join(", "),
     a.workflow && `of ${a.workflow}`,
     a.after && `after ${duration(a.after)}`,
@@ -88,30 +92,30 @@ function alert(name, a) {
     .join(" ");
   return [
     name,
-    about,
+    events,
     a.to,
     a.trouble
       ? html`<span class="bad">${a.trouble}</span>`
       : a.sentAt
-        ? clock(a.sentAt)
+        ? timestamp(a.sentAt)
         : "none yet",
   ];
 }
 
-function secret(name, s) {
+function secretRow(name, s) {
   return [
     name,
     html`
-      ${clock(s.setAt)}${s.setBy && ` by ${s.setBy}`}
+      ${timestamp(s.setAt)}${s.setBy && ` by ${s.setBy}`}
       ${s.locked && html` <span class="bad">cannot be read since the mesh was restored</span>`}
     `,
   ];
 }
 
-function limit(name, l) {
+function limitRow(name, l) {
   return [
     name,
-    l.limit ?? "any number",
+    l.limit ?? "unlimited",
     l.rate ?? "",
     l.running.length.toLocaleString("en"),
     l.waiting.toLocaleString("en"),

@@ -1,64 +1,64 @@
-// The form that starts a workflow. It is made of the annotations of its parameters.
+// The form that starts a workflow, generated from its parameters' annotations.
 
-import { get, insist, sentence, topic } from "../api.js";
-import { Field, encode, kindOf, typed } from "../fields.js";
-import { tell } from "../toasts.js";
+import { errorMessage, get, postIdempotent, topic } from "../api.js";
+import { Field, encode, fieldForSchema, toInputValue } from "../fields.js";
 import { useLive } from "../live.js";
+import { useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
-import { useLack } from "../permissions.js";
 import { href } from "../router.js";
+import { showToast } from "../toasts.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Commands } from "./commands.js";
-import { Recurring } from "./new-schedule.js";
-import { Latest } from "./workflows.js";
+import { NewSchedule } from "./new-schedule.js";
+import { LatestRuns } from "./workflows.js";
 
 export function Start({ workspace, module, target, like, recurring }) {
-  const { value: flow, problem } = useLive(
+  const { value: workflow, problem } = useLive(
     topic("workspaces", workspace, "workflows", module, target),
     30_000,
   );
   const latest = useLive(topic("workspaces", workspace, "workflows"), 5000).value?.[
     `${module}/${target}`
   ];
-  const before = useArguments(workspace, like);
+  const previous = useArguments(workspace, like);
   const name = `${module}/${target}`;
   return html`
     <div class="page">
       <p class="crumbs"><a href=${href("workflows")}>Workflows</a> / ${module}</p>
       <div class="top">
         <h1>${target}</h1>
-        ${latest && html`<${Latest} runs=${latest.runs} />`}
+        ${latest && html`<${LatestRuns} runs=${latest.runs} />`}
         <a class="button" href=${href("runs", [], { q: `workflow:${name}` })}>Show its runs</a>
       </div>
       ${
-        flow?.parameters &&
+        workflow?.parameters &&
         html`
-          <${AtDesk}
+          <${DeskLink}
             workspace=${workspace}
             module=${module}
             target=${target}
-            files=${JSON.stringify(flow.parameters).includes('"title":"a file"')}
+            files=${JSON.stringify(workflow.parameters).includes('"title":"a file"')}
           />
         `
       }
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${flow?.instruction && html`<p class="prompt quiet">${flow.instruction}</p>`}
+      ${workflow?.instruction && html`<p class="prompt quiet">${workflow.instruction}</p>`}
       ${
-        flow &&
-        !flow.parameters &&
+        workflow &&
+        !workflow.parameters &&
         html`<p>No node serves this workflow now, so it cannot be started.</p>`
       }
       ${
-        flow?.parameters &&
-        before &&
+        workflow?.parameters &&
+        previous &&
         html`
           <${Form}
             key=${like}
             workspace=${workspace}
             module=${module}
             target=${target}
-            parameters=${flow.parameters}
-            before=${before}
+            parameters=${workflow.parameters}
+            previous=${previous}
             recurring=${recurring}
           />
         `
@@ -67,8 +67,8 @@ export function Start({ workspace, module, target, like, recurring }) {
   `;
 }
 
-/** Leads to the form for colleagues, which also takes files. */
-function AtDesk({ workspace, module, target, files }) {
+/** Links to the workflow's form at the desk, which also accepts files. */
+function DeskLink({ workspace, module, target, files }) {
   const name = useLive(topic("workspaces"), 30_000).value?.[workspace]?.name;
   return (
     name &&
@@ -80,125 +80,135 @@ function AtDesk({ workspace, module, target, files }) {
         >
           Open it at the desk
         </a>${" "}
-        ${files && "It takes files, which you can choose there."}
+        ${files && "It takes files, which you can upload there."}
       </p>
     `
   );
 }
 
-/** The arguments of an earlier run, to begin with; null until they are there. */
+/** Returns an earlier run's arguments to prefill the form, or null while loading. */
 function useArguments(workspace, run) {
-  const [found, setFound] = useState(run ? null : []);
+  const [args, setArgs] = useState(run ? null : []);
   useEffect(() => {
     if (run) {
       get(topic("workspaces", workspace, "runs", run, "steps", "1")).then(
-        (step) => setFound(step.arguments),
-        () => setFound([]),
+        (step) => setArgs(step.arguments),
+        () => setArgs([]),
       );
     }
   }, [workspace, run]);
-  return found;
+  return args;
 }
 
-function Form({ workspace, module, target, parameters, before, recurring }) {
+function Form({ workspace, module, target, parameters, previous, recurring }) {
   const form = useRef(null);
-  const begun = useRef({}); // what the fields begin with, as the browser has it
+  const initialValues = useRef({}); // as normalized by the browser
   const [problems, setProblems] = useState({});
   const [named, setNamed] = useState({});
-  const lack = useLack("submit");
+  const denied = useDeniedReason("submit");
   const [busy, setBusy] = useState(false);
   const fields = parameters.map((p, i) => {
-    const field = kindOf(p.schema);
-    const value = before[i] ? plainJSON(before[i]) : undefined;
-    const start = typed(field, value);
-    const kept = value === null || typeof value === "string" ? JSON.stringify(value) : undefined; // sent as it was until the field is edited
+    const field = fieldForSchema(p.schema);
+    const value = previous[i] ? plainJSON(previous[i]) : undefined;
+    const initial = toInputValue(field, value);
+    // Sent unchanged unless the field is edited.
+    const original =
+      value === null || typeof value === "string" ? JSON.stringify(value) : undefined;
     return {
       ...p,
       id: `argument-${i}`,
       field,
-      start,
-      kept,
+      initial,
+      original,
       empty:
-        (start === "" ? kept : undefined) ?? p.default ?? (p.optional ? "the default" : undefined),
-      lost: before[i] && value === undefined && before[i].data?.type !== "default",
+        (initial === "" ? original : undefined) ??
+        p.default ??
+        (p.optional ? "the default" : undefined),
+      lost: previous[i] && value === undefined && previous[i].data?.type !== "default",
     };
   });
-  /** The JSON texts of what is filled in, by name, and what is wrong. */
-  const read = () => {
-    const given = {};
-    const wrong = {};
+  /** Returns the entered values as JSON and the validation errors, both by name. */
+  const readArguments = () => {
+    const values = {};
+    const errors = {};
     for (const f of fields) {
       const text = form.current.elements[f.id].value;
       try {
-        if (f.kept !== undefined && text === begun.current[f.name]) given[f.name] = f.kept;
-        else if (text.trim() !== "") given[f.name] = encode(f.field, text, f.start);
-        else if (f.empty === undefined) wrong[f.name] = "This has no default, so it needs a value.";
+        if (f.original !== undefined && text === initialValues.current[f.name]) {
+          values[f.name] = f.original;
+        } else if (text.trim() !== "") {
+          values[f.name] = encode(f.field, text, f.initial);
+        } else if (f.empty === undefined) {
+          errors[f.name] = "This has no default, so it needs a value.";
+        }
       } catch (error) {
-        wrong[f.name] = error.message;
+        errors[f.name] = error.message;
       }
     }
-    return { given, wrong };
+    return { values, errors };
   };
+  // Runs before the user can submit.
   useLayoutEffect(() => {
-    // before anybody can press the button
-    begun.current = Object.fromEntries(
+    initialValues.current = Object.fromEntries(
       fields.map((f) => [f.name, form.current.elements[f.id].value]),
     );
-    setNamed(read().given);
+    setNamed(readArguments().values);
   }, []);
-  const typing = () => {
-    const { given, wrong } = read();
-    setNamed(given);
-    setProblems((old) => Object.fromEntries(Object.entries(old).filter(([name]) => wrong[name]))); // a mistake is not told before it is sent
+  const onInput = () => {
+    const { values, errors } = readArguments();
+    setNamed(values);
+    // New errors only appear on submit.
+    setProblems((old) => Object.fromEntries(Object.entries(old).filter(([name]) => errors[name])));
   };
-  const send = async (event) => {
+  const onSubmit = async (event) => {
     event.preventDefault();
-    const { given, wrong } = read();
-    setProblems(wrong);
-    if (Object.keys(wrong).length > 0) {
-      form.current.elements[fields.find((f) => wrong[f.name]).id].focus();
+    const { values, errors } = readArguments();
+    setProblems(errors);
+    if (Object.keys(errors).length > 0) {
+      form.current.elements[fields.find((f) => errors[f.name]).id].focus();
       return;
     }
     setBusy(true);
     try {
       const namedArguments = Object.fromEntries(
-        Object.entries(given).map(([name, text]) => [name, ["json", text]]),
+        Object.entries(values).map(([name, text]) => [name, ["json", text]]),
       );
-      const run = await insist("/api/submit_workflow", {
+      const run = await postIdempotent("/api/submit_workflow", {
         workspaceId: workspace,
         module,
         target,
         arguments: [],
         namedArguments,
       });
-      if (run.warning) tell("Warning", `${run.warning}.`);
+      if (run.warning) showToast("Warning", `${run.warning}.`);
       location.hash = href("run", [run.runId]);
     } catch (error) {
       const field = Object.keys(error.details ?? {})
         .map((key) => key.match(/^namedArguments\.(.*)$/)?.[1])
         .find(Boolean);
-      setProblems({ [field ?? ""]: field ? error.message : sentence(error) });
+      setProblems({ [field ?? ""]: field ? error.message : errorMessage(error) });
       setBusy(false);
     }
   };
   return html`
-    <form ref=${form} class="start" onSubmit=${send} onInput=${typing}>
+    <form ref=${form} class="start" onSubmit=${onSubmit} onInput=${onInput}>
       ${fields.map(
         (f) => html`
           <div class="field" key=${f.name}>
-            <label for=${f.id}>${f.name} <span class="quiet">${kindText(f)}</span></label>
+            <label for=${f.id}>${f.name} <span class="quiet">${typeHint(f)}</span></label>
             <${Field}
               id=${f.id}
               field=${f.field}
-              start=${f.start}
+              initial=${f.initial}
               empty=${f.empty}
-              describedby=${`${f.id}-problem`}
+              describedBy=${`${f.id}-problem`}
             />
             ${
               f.lost &&
               html`
                 <small class="wait">
-                  The earlier run had a file or an object of Python here, which cannot be typed.
+                  The earlier run had a file or a Python object here, which cannot be entered as
+                  text.
                 </small>
               `
             }
@@ -208,15 +218,15 @@ function Form({ workspace, module, target, parameters, before, recurring }) {
       )}
       <p class="problem" role="alert">${problems[""]}</p>
       <p>
-        <button class="primary" disabled=${busy || lack !== ""} title=${lack}>Run</button>${" "}
-        <span class="quiet">${lack}</span>
+        <button class="primary" disabled=${busy || denied !== ""} title=${denied}>Run</button>${" "}
+        <span class="quiet">${denied}</span>
       </p>
-      <${Recurring}
+      <${NewSchedule}
         workspace=${workspace}
         module=${module}
         target=${target}
         open=${Boolean(recurring)}
-        read=${read}
+        readArguments=${readArguments}
       />
       <${Commands}
         workspace=${workspace}
@@ -229,8 +239,8 @@ function Form({ workspace, module, target, parameters, before, recurring }) {
   `;
 }
 
-/** The annotation as a person writes it. */
-function kindText({ annotation, empty }) {
+/** Formats an annotation as it appears in source code. */
+function typeHint({ annotation, empty }) {
   const text = (annotation ?? "")
     .replace(/^<class '(?:\w+\.)*(\w+)'>$/, "$1")
     .replace(/\btyping\./g, "");

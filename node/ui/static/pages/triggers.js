@@ -1,24 +1,24 @@
-// What starts workflows when something happens: what each trigger watches, how its latest poll went, and its latest runs.
+// The triggers view: what each trigger watches, its latest poll and its recent runs.
 
-import { insist, post, sentence, topic } from "../api.js";
+import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { now } from "../connection.js";
+import { ago, count, duration, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
-import { useLack } from "../permissions.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
-import { ago, clock, count, duration, visible } from "../format.js";
 import { html, useState } from "../view.js";
 import { Webhooks } from "./webhooks.js";
 
-const SHOWN = 200; // triggers; the filter finds the others
+const MAX_TRIGGERS = 200; // the filter finds the rest
 
 export function Triggers({ workspace, query }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "triggers"), 2000);
-  const [words, setWords] = useState("");
+  const [filter, setFilter] = useState("");
   const all = Object.entries(value ?? {}).sort(
-    ([a, x], [b, y]) => fails(y) - fails(x) || a.localeCompare(b),
+    ([a, x], [b, y]) => isFailing(y) - isFailing(x) || a.localeCompare(b),
   );
   const rows = all.filter(([name, t]) =>
-    `${name} ${t.watches}`.toLowerCase().includes(words.toLowerCase()),
+    `${name} ${t.watches}`.toLowerCase().includes(filter.toLowerCase()),
   );
   return html`
     <div class="page">
@@ -32,8 +32,8 @@ export function Triggers({ workspace, query }) {
                 type="search"
                 aria-label="Filter the triggers"
                 placeholder="Filter"
-                value=${words}
-                onInput=${(event) => setWords(event.target.value)}
+                value=${filter}
+                onInput=${(event) => setFilter(event.target.value)}
               />
             `
           }
@@ -46,31 +46,31 @@ export function Triggers({ workspace, query }) {
         all.length === 0 &&
         html`
           <p>
-            No workflow has a trigger. This starts one for each new file:${" "}
+            No workflow has a trigger. To start a run for each new file:${" "}
             <code>@workflow(on=new_files("/drop/*.csv"))</code>
           </p>
           <p><a href="docs/triggers">More about triggers</a></p>
         `
       }
       <div class="flows" role="list">
-        ${rows.slice(0, SHOWN).map(
+        ${rows.slice(0, MAX_TRIGGERS).map(
           ([name, t]) => html`
             <${Trigger}
               key=${name}
               workspace=${workspace}
               name=${name}
               trigger=${t}
-              opened=${query.name === name}
+              initiallyOpen=${query.name === name}
               done=${refresh}
             />
           `,
         )}
       </div>
       ${
-        rows.length > SHOWN &&
+        rows.length > MAX_TRIGGERS &&
         html`
           <p class="quiet">
-            ${count(rows.length - SHOWN, "more trigger")}: use the filter to find them.
+            ${count(rows.length - MAX_TRIGGERS, "more trigger")}: use the filter to find them.
           </p>
         `
       }
@@ -84,33 +84,33 @@ function since(at) {
   return `${ms < 60_000 ? `${Math.round(ms / 1000)} s` : ago(ms)} ago`;
 }
 
-function fails(t) {
+function isFailing(t) {
   return Boolean(t.reason || t.overdue || (!t.paused && (t.trouble || t.looked?.error)));
 }
 
-function Trigger({ workspace, name, trigger: t, opened, done }) {
-  const [open, setOpen] = useState(opened);
+function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
+  const [open, setOpen] = useState(initiallyOpen);
   const [problem, setProblem] = useState("");
-  const [trial, setTrial] = useState(null);
-  const lack = useLack("submit");
-  const looks = t.source.kind !== "finished";
+  const [testResult, setTestResult] = useState(null);
+  const denied = useDeniedReason("submit");
+  const polls = t.source.kind !== "finished";
   const body = { workspaceId: workspace, name };
-  const tell = (error) => setProblem(sentence(error));
+  const showError = (error) => setProblem(errorMessage(error));
   const act = (verb) => {
     setProblem("");
-    return insist(`/api/${verb}_trigger`, body).then(done, tell);
+    return postIdempotent(`/api/${verb}_trigger`, body).then(done, showError);
   };
   const test = () => {
     setProblem("");
     setOpen(true);
-    setTrial("looking");
-    post("/api/test_trigger", body).then(setTrial, (error) => {
-      setTrial(null);
-      tell(error);
+    setTestResult("polling");
+    post("/api/test_trigger", body).then(setTestResult, (error) => {
+      setTestResult(null);
+      showError(error);
     });
   };
   const button = (text, title, onClick) => html`
-    <button disabled=${lack !== ""} title=${lack || title} onClick=${onClick}>${text}</button>
+    <button disabled=${denied !== ""} title=${denied || title} onClick=${onClick}>${text}</button>
   `;
   const last = t.past.at(-1);
   return html`
@@ -119,7 +119,7 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
         <button class="link" aria-expanded=${open} onClick=${() => setOpen(!open)}>
           <b>${name}</b>
         </button>
-        <code title=${t.watches}>${visible(t.watches)}</code>
+        <code title=${t.watches}>${escapeInvisible(t.watches)}</code>
         <span>
           ${
             last
@@ -134,7 +134,7 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
         <${State} trigger=${t} />
         <span class="buttons">
           ${button(t.paused ? "Start" : "Pause", "", () => act(t.paused ? "resume" : "pause"))}${" "}
-          ${looks && button("Test", "What would it find now? This starts nothing", test)}
+          ${polls && button("Test", "Show what a poll would find, without starting any runs", test)}
         </span>
       </div>
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
@@ -151,29 +151,29 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
       ${
         open &&
         html`
-          <div class="times looks">
+          <div class="times trigger-details">
             ${
-              trial &&
+              testResult &&
               html`
                 <div role="status">
                   <h3>Test</h3>
                   ${
-                    trial === "looking"
+                    testResult === "polling"
                       ? html`<p class="quiet">Polling...</p>`
-                      : html`<${Look} look=${trial} trial />`
+                      : html`<${PollResult} poll=${testResult} isTest />`
                   }
                 </div>
               `
             }
             ${
-              looks &&
+              polls &&
               html`
                 <div>
                   <h3>Latest poll</h3>
                   ${
                     t.looked?.at
-                      ? html`<${Look} look=${t.looked} />`
-                      : html`<p class="quiet">None is known to the node that leads.</p>`
+                      ? html`<${PollResult} poll=${t.looked} />`
+                      : html`<p class="quiet">The leader has no record of a poll.</p>`
                   }
                   <p class="quiet">
                     It polls every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.
@@ -181,18 +181,18 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
                   ${
                     t.expectedBy &&
                     !t.overdue &&
-                    html`<p class="quiet">Something is expected by ${clock(t.expectedBy)}.</p>`
+                    html`<p class="quiet">An event is expected by ${timestamp(t.expectedBy)}.</p>`
                   }
                   <p class="buttons">
                     ${!t.paused && button("Poll now", "", () => act("look"))}${" "}
-                    <${Forget} button=${button} forget=${() => act("forget")} />
+                    <${ForgetButton} button=${button} forget=${() => act("forget")} />
                   </p>
                 </div>
               `
             }
             <div>
               <h3>Latest runs</h3>
-              ${!last && html`<p class="quiet">It has started none yet.</p>`}
+              ${!last && html`<p class="quiet">No runs yet.</p>`}
               ${t.past.toReversed().map(
                 (p) => html`
                   <p key=${p.runId}>
@@ -207,9 +207,9 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
                         ></i>${" "}
                       `
                     }
-                    <a href=${href("run", [p.runId])}>${clock(p.at)}</a>${" "}
-                    ${looks ? "for" : "after"} ${visible(p.what)}
-                    ${p.error && html` <span class="bad">${visible(p.error)}</span>`}
+                    <a href=${href("run", [p.runId])}>${timestamp(p.at)}</a>${" "}
+                    ${polls ? "for" : "after"} ${escapeInvisible(p.what)}
+                    ${p.error && html` <span class="bad">${escapeInvisible(p.error)}</span>`}
                   </p>
                 `,
               )}
@@ -233,26 +233,27 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
   `;
 }
 
-/** What it does now, in a few words. */
+/** A trigger's current status, in brief. */
 function State({ trigger: t }) {
   const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} still to start` : "";
   if (t.paused) {
     return html`
       <span class=${t.reason ? "bad" : "wait"}>
-        paused${t.pausedBy && ` by ${t.pausedBy}`}${t.reason && `: ${visible(t.reason)}`}${waiting}
+        paused${t.pausedBy && ` by ${t.pausedBy}`}${t.reason && `: ${escapeInvisible(t.reason)}`}
+        ${waiting}
       </span>
     `;
   }
   if (t.overdue && !t.trouble && !t.looked?.error) {
-    return html`<span class="bad">${visible(t.overdue)}</span>`;
+    return html`<span class="bad">${escapeInvisible(t.overdue)}</span>`;
   }
-  if (!fails(t) && t.looked?.warning) {
-    return html`<span class="wait">${visible(t.looked.warning)}</span>`;
+  if (!isFailing(t) && t.looked?.warning) {
+    return html`<span class="wait">${escapeInvisible(t.looked.warning)}</span>`;
   }
-  if (fails(t)) {
+  if (isFailing(t)) {
     return html`
       <span class="bad">
-        ${visible(
+        ${escapeInvisible(
           t.looked?.error
             ? `${t.looked.node ? `on ${t.looked.node}: ` : ""}${t.looked.error}`
             : t.trouble,
@@ -260,49 +261,50 @@ function State({ trigger: t }) {
       </span>
     `;
   }
-  const looked = t.looked?.at ? `polled ${since(t.looked.at)}` : "watches";
+  const polled = t.looked?.at ? `polled ${since(t.looked.at)}` : "watching";
   return html`
     <span>
-      ${looked}${waiting}
-      ${t.looked?.waits && html`<span class="quiet">, ${visible(t.looked.waits)}</span>`}
+      ${polled}${waiting}
+      ${t.looked?.waits && html`<span class="quiet">, ${escapeInvisible(t.looked.waits)}</span>`}
     </span>
   `;
 }
 
-function Look({ look, trial }) {
+function PollResult({ poll, isTest }) {
   const found =
-    look.runs > 0
-      ? `${trial ? "It would start" : "It asked for"} ${count(look.runs, "run")}:`
-      : look.error
+    poll.runs > 0
+      ? `${isTest ? "It would start" : "It requested"} ${count(poll.runs, "run")}:`
+      : poll.error
         ? ""
         : "Nothing to start.";
   return html`
-    <p>${clock(look.at)}${look.node && ` on ${look.node}`}. ${found}</p>
-    ${look.error && html`<p class="bad">${visible(look.error)}</p>`}
-    ${look.found.map((what, i) => html`<p key=${i}><code>${visible(what)}</code></p>`)}
+    <p>${timestamp(poll.at)}${poll.node && ` on ${poll.node}`}. ${found}</p>
+    ${poll.error && html`<p class="bad">${escapeInvisible(poll.error)}</p>`}
+    ${poll.found.map((item, i) => html`<p key=${i}><code>${escapeInvisible(item)}</code></p>`)}
     ${
-      look.runs > look.found.length &&
-      html`<p class="quiet">and ${(look.runs - look.found.length).toLocaleString("en")} more</p>`
+      poll.runs > poll.found.length &&
+      html`<p class="quiet">and ${(poll.runs - poll.found.length).toLocaleString("en")} more</p>`
     }
-    ${look.waits && html`<p>It ${visible(look.waits)}</p>`}
-    ${look.warning && html`<p class="wait">${visible(look.warning)}</p>`}
-    ${look.notes.map((note) => html`<p key=${note} class="quiet">${visible(note)}</p>`)}
+    ${poll.waits && html`<p>It ${escapeInvisible(poll.waits)}</p>`}
+    ${poll.warning && html`<p class="wait">${escapeInvisible(poll.warning)}</p>`}
+    ${poll.notes.map((note) => html`<p key=${note} class="quiet">${escapeInvisible(note)}</p>`)}
     ${
-      look.output.length > 0 && html`<pre tabindex="0">${look.output.map(visible).join("\n")}</pre>`
+      poll.output.length > 0 &&
+      html`<pre tabindex="0">${poll.output.map(escapeInvisible).join("\n")}</pre>`
     }
   `;
 }
 
-/** Asks first, because all that is there gets a run again. */
-function Forget({ button, forget }) {
-  const [asks, setAsks] = useState(false);
-  if (!asks) return button("Forget", "Clear its state", () => setAsks(true));
+/** Asks for confirmation, because every existing item will start a run again. */
+function ForgetButton({ button, forget }) {
+  const [confirming, setConfirming] = useState(false);
+  if (!confirming) return button("Forget", "Clear its state", () => setConfirming(true));
   return html`
-    <span role="alert">At its next poll, all that is there gets a run again.</span>
+    <span role="alert">The next poll will start a new run for every existing item.</span>
     ${button("Forget everything", "", () => {
-      setAsks(false);
+      setConfirming(false);
       forget();
     })}${" "}
-    <button onClick=${() => setAsks(false)}>Keep</button>
+    <button onClick=${() => setConfirming(false)}>Keep</button>
   `;
 }

@@ -1,16 +1,20 @@
-// What starts by itself in the next 24 hours.
+// A timeline of the runs scheduled for the next 24 hours.
 
+import { dueTime } from "../format.js";
 import { useLive } from "../live.js";
-import { due } from "../format.js";
 import { html, useState } from "../view.js";
 
-const ROWS = 12;
-const FEW = 3; // due times that are written beside their marks
+const MAX_ROWS = 12;
+const MAX_LABELS = 3; // rows with more due times get unlabeled markers
 const HOUR = 3_600_000;
-const TIME = new Intl.DateTimeFormat([], { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+const TIME_FORMAT = new Intl.DateTimeFormat([], {
+  hour: "2-digit",
+  minute: "2-digit",
+  hourCycle: "h23",
+});
 
-export function Ahead({ workspace }) {
-  const [all, setAll] = useState(false);
+export function Upcoming({ workspace }) {
+  const [showAll, setShowAll] = useState(false);
   const doc = useLive(
     `/api/due_times?${new URLSearchParams({ workspaceId: workspace, hours: 24 })}`,
     30_000,
@@ -20,24 +24,26 @@ export function Ahead({ workspace }) {
     ...Object.entries(doc?.runs ?? {}).map(([name, planned]) => [`${name} (once)`, planned]),
   ].sort(([, a], [, b]) => a.times[0] - b.times[0]);
   if (rows.length === 0) return null;
-  const share = (at) => `${(100 * (at - doc.from)) / (doc.until - doc.from)}%`;
+  const position = (at) => `${(100 * (at - doc.from)) / (doc.until - doc.from)}%`;
   const first = new Date(doc.from).setMinutes(60, 0, 0);
   const hours = Array.from({ length: 8 }, (_, i) => first + 3 * i * HOUR).filter(
     (at) => at < doc.until - HOUR,
   );
   return html`
-    <section class="ahead" aria-label="The next 24 hours">
+    <section class="upcoming" aria-label="The next 24 hours">
       <div class="lane">
         <b>Next 24 hours</b>
         <div>
           ${hours.map(
             (at) => html`
-              <span key=${at} class="quiet" style=${{ left: share(at) }}>${TIME.format(at)}</span>
+              <span key=${at} class="quiet" style=${{ left: position(at) }}>
+                ${TIME_FORMAT.format(at)}
+              </span>
             `,
           )}
         </div>
       </div>
-      ${rows.slice(0, all ? undefined : ROWS).map(
+      ${rows.slice(0, showAll ? undefined : MAX_ROWS).map(
         ([name, { times, more }]) => html`
           <div key=${name} class="lane">
             <span title=${name}>${name.split("/").pop()}</span>
@@ -46,14 +52,14 @@ export function Ahead({ workspace }) {
                 (at) => html`
                   <i
                     key=${at}
-                    class=${times.length > FEW ? "" : "wide"}
-                    style=${{ left: share(at) }}
-                    title=${`${name}, ${due(at)}`}
+                    class=${times.length > MAX_LABELS ? "" : "wide"}
+                    style=${{ left: position(at) }}
+                    title=${`${name}, ${dueTime(at)}`}
                   ></i>
                 `,
               )}
               ${
-                times.length <= FEW &&
+                times.length <= MAX_LABELS &&
                 times.map(
                   (at) => html`
                     <span
@@ -61,26 +67,28 @@ export function Ahead({ workspace }) {
                       class=${
                         (at - doc.from) / (doc.until - doc.from) > 0.85 ? "quiet before" : "quiet"
                       }
-                      style=${{ left: share(at) }}
+                      style=${{ left: position(at) }}
                     >
-                      ${TIME.format(at)}
+                      ${TIME_FORMAT.format(at)}
                     </span>
                   `,
                 )
               }
               ${
                 more &&
-                html`<span class="quiet" style=${{ left: share(times.at(-1)) }}>and so on</span>`
+                html`
+                  <span class="quiet" style=${{ left: position(times.at(-1)) }}>and so on</span>
+                `
               }
             </div>
           </div>
         `,
       )}
       ${
-        rows.length > ROWS &&
+        rows.length > MAX_ROWS &&
         html`
-          <button class="link" onClick=${() => setAll(!all)}>
-            ${all ? "Show fewer" : `and ${rows.length - ROWS} more`}
+          <button class="link" onClick=${() => setShowAll(!showAll)}>
+            ${showAll ? "Show fewer" : `and ${rows.length - MAX_ROWS} more`}
           </button>
         `
       }

@@ -1,11 +1,11 @@
-// The addresses at which requests start workflows, and what came of their latest calls. It is a section of the page of the triggers.
+// The webhooks section of the triggers view: each webhook's URL and latest deliveries.
 
-import { at, insist, sentence, topic } from "../api.js";
+import { errorMessage, nodeURL, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
+import { bytes, count, duration, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
-import { useLack } from "../permissions.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
-import { bytes, clock, count, duration, visible } from "../format.js";
 import { html, useState } from "../view.js";
 
 export function Webhooks({ workspace }) {
@@ -18,7 +18,7 @@ export function Webhooks({ workspace }) {
         value?.length === 0 &&
         html`
           <p>
-            No workflow has an address. This lets a web request start one:${" "}
+            There are no webhooks. To start a workflow with an HTTP request:${" "}
             <code>coflux webhooks add NAME MODULE/WORKFLOW</code>
           </p>
           <p><a href="docs/webhooks">More about webhooks</a></p>
@@ -44,18 +44,22 @@ function Webhook({ workspace, hook: h, done }) {
   const [open, setOpen] = useState(false);
   const [problem, setProblem] = useState("");
   const [secret, setSecret] = useState("");
-  const lack = useLack("operate");
+  const denied = useDeniedReason("operate");
   const act = (verb, fields = {}) =>
-    insist(`/api/${verb}_webhook`, { workspaceId: workspace, name: h.name, ...fields }).then(
+    postIdempotent(`/api/${verb}_webhook`, {
+      workspaceId: workspace,
+      name: h.name,
+      ...fields,
+    }).then(
       (reply) => {
         setProblem("");
         if (reply?.secret) setSecret(fields.secret ? "" : reply.secret);
         done();
       },
-      (error) => setProblem(sentence(error)),
+      (error) => setProblem(errorMessage(error)),
     );
   const button = (text, onClick) => html`
-    <button disabled=${lack !== ""} title=${lack} onClick=${onClick}>${text}</button>
+    <button disabled=${denied !== ""} title=${denied} onClick=${onClick}>${text}</button>
   `;
   return html`
     <div role="listitem">
@@ -64,7 +68,7 @@ function Webhook({ workspace, hook: h, done }) {
           <b>${h.name}</b>
         </button>
         <span><a href=${href("workflows", [h.module, h.target])}>${h.module}/${h.target}</a></span>
-        <${Accepted} hook=${h} />
+        <${LastDelivery} hook=${h} />
         <${State} hook=${h} />
         <span class="buttons">
           ${button(h.pausedAt ? "Resume" : "Pause", () => act(h.pausedAt ? "resume" : "pause"))}
@@ -74,10 +78,10 @@ function Webhook({ workspace, hook: h, done }) {
       ${
         open &&
         html`
-          <div class="times looks">
+          <div class="times trigger-details">
             <div>
-              <h3>Address</h3>
-              <${Copyable} text=${new URL(at(h.path), document.baseURI).href} />
+              <h3>URL</h3>
+              <${Copyable} text=${new URL(nodeURL(h.path), document.baseURI).href} />
               ${
                 secret &&
                 html`
@@ -88,20 +92,25 @@ function Webhook({ workspace, hook: h, done }) {
                 `
               }
               <p class="quiet">
-                Its secret was made ${clock(h.renewedAt)}${h.renewedBy && ` by ${h.renewedBy}`}.
+                Its secret was created ${timestamp(h.renewedAt)}
+                ${h.renewedBy && ` by ${h.renewedBy}`}.
               </p>
-              <${Changes} button=${button} act=${act} />
+              <${DestructiveActions} button=${button} act=${act} />
             </div>
             <div>
               <h3>Requests</h3>
-              <${Terms} hook=${h} />
+              <${RequestSettings} hook=${h} />
               ${
                 h.refusal &&
-                html`<p>The latest refusal, ${clock(h.refusedAt)}: ${visible(h.refusal)}</p>`
+                html`
+                  <p>
+                    Last rejected request, ${timestamp(h.refusedAt)}: ${escapeInvisible(h.refusal)}
+                  </p>
+                `
               }
               ${
                 h.repeatedAt &&
-                html`<p>The latest repeat, ${clock(h.repeatedAt)}: <${FirstRun} hook=${h} /></p>`
+                html`<p>Last duplicate, ${timestamp(h.repeatedAt)}: <${FirstRun} hook=${h} /></p>`
               }
               <p><a href="docs/webhooks">How to call and change it</a></p>
             </div>
@@ -110,7 +119,7 @@ function Webhook({ workspace, hook: h, done }) {
               <${Sender}
                 key=${[h.sender, h.signature, h.deliveryId].join()}
                 hook=${h}
-                lack=${lack}
+                denied=${denied}
                 act=${act}
               />
             </div>
@@ -121,34 +130,35 @@ function Webhook({ workspace, hook: h, done }) {
   `;
 }
 
-/** What came of the latest request that it has accepted. */
-function Accepted({ hook: h }) {
+/** The outcome of the last accepted request. */
+function LastDelivery({ hook: h }) {
   if (!h.calledAt) return html`<span class="quiet">no runs yet</span>`;
   if (h.outcome === "repeated" && h.repeatedAt === h.calledAt) {
-    return html`<span>${clock(h.calledAt)}: a repeat, <${FirstRun} hook=${h} /></span>`;
+    return html`<span>${timestamp(h.calledAt)}: a duplicate, <${FirstRun} hook=${h} /></span>`;
   }
   if (h.outcome !== "started") {
     return html`
       <span>
-        ${clock(h.calledAt)}: ${h.outcome === "pinged" ? "a ping, no run" : "a repeat, no new run"}
+        ${timestamp(h.calledAt)}:${" "}
+        ${h.outcome === "pinged" ? "a ping, no run" : "a duplicate, no new run"}
       </span>
     `;
   }
   return html`
     <span>
       <a href=${href("run", [h.runId])} title="Its latest run">
-        ${clock(h.calledAt)}: ${h.status ?? "started"}
+        ${timestamp(h.calledAt)}: ${h.status ?? "started"}
       </a>
     </span>
   `;
 }
 
-/** The run of the delivery that was last repeated. */
+/** Links to the original run of the last duplicate delivery. */
 function FirstRun({ hook: h }) {
-  const bad = ["failed", "abandoned", "cancelled"].includes(h.repeatedStatus);
+  const failed = ["failed", "abandoned", "cancelled"].includes(h.repeatedStatus);
   return html`
     no new run;${" "}
-    <a class=${bad ? "bad" : ""} href=${href("run", [h.repeatedRunId])}>
+    <a class=${failed ? "bad" : ""} href=${href("run", [h.repeatedRunId])}>
       first run ${h.repeatedStatus ?? h.repeatedRunId}
     </a>
   `;
@@ -156,14 +166,14 @@ function FirstRun({ hook: h }) {
 
 const PRESETS = ["gitea", "github", "gitlab", "jira", "shopify", "slack", "stripe", "svix"];
 
-/** Edits where the signature and the delivery id are. */
-function Sender({ hook: h, lack, act }) {
+/** Edits where the sender puts the signature and the delivery ID. */
+function Sender({ hook: h, denied, act }) {
   const [edits, setEdits] = useState({});
   const changed = Object.entries(edits).filter(([name, value]) => value !== (h[name] ?? ""));
   const field = (name) => ({
     name,
     value: edits[name] ?? h[name] ?? "",
-    disabled: lack !== "",
+    disabled: denied !== "",
     onInput: (e) => setEdits({ ...edits, [name]: e.target.value.trim() }),
   });
   return html`
@@ -189,11 +199,11 @@ function Sender({ hook: h, lack, act }) {
       </p>
       <p>
         <label>
-          Delivery id <input ...${field("deliveryId")} placeholder="header:NAME or body:FIELD" />
+          Delivery ID <input ...${field("deliveryId")} placeholder="header:NAME or body:FIELD" />
         </label>
       </p>
       <p class="buttons">
-        <button disabled=${lack !== "" || changed.length === 0} title=${lack}>Save</button>
+        <button disabled=${denied !== "" || changed.length === 0} title=${denied}>Save</button>
       </p>
     </form>
   `;
@@ -201,78 +211,85 @@ function Sender({ hook: h, lack, act }) {
 
 function State({ hook: h }) {
   if (h.pausedAt) return html`<span class="wait">paused${h.pausedBy && ` by ${h.pausedBy}`}</span>`;
-  if (h.trouble) return html`<span class="bad">${visible(h.trouble)}</span>`;
+  if (h.trouble) return html`<span class="bad">${escapeInvisible(h.trouble)}</span>`;
   if (h.refusedAt > h.calledAt) {
-    return html`<span class="bad">refused ${clock(h.refusedAt)}: ${visible(h.refusal)}</span>`;
+    return html`
+      <span class="bad">refused ${timestamp(h.refusedAt)}: ${escapeInvisible(h.refusal)}</span>
+    `;
   }
   return html`<span>active</span>`;
 }
 
-function Terms({ hook: h }) {
+function RequestSettings({ hook: h }) {
   return html`
     <p>
       ${
         h.body
-          ? html`<code>${h.body}</code> gets the whole body.`
+          ? html`<code>${h.body}</code> receives the whole body.`
           : "The fields of the body are the arguments."
       }
     </p>
     ${Object.entries(h.headers).map(
-      ([name, header]) => html`<p key=${name}><code>${name}</code> gets the header ${header}.</p>`,
+      ([name, header]) => html`
+        <p key=${name}><code>${name}</code> receives the header ${header}.</p>
+      `,
     )}
     <p>
       ${
         h.wait > 0
-          ? `The answer waits up to ${duration(h.wait).replace(/ 0 s$/, "")} for the result.`
-          : "It answers at once."
+          ? `The response waits up to ${duration(h.wait).replace(/ 0 s$/, "")} for the result.`
+          : "It responds immediately."
       }
     </p>
-    <p>At most ${count(h.perMinute, "run")} a minute, and ${bytes(h.maxSize)} for a body.</p>
+    <p>
+      At most ${count(h.perMinute, "run")} per minute, and ${bytes(h.maxSize)} per request body.
+    </p>
   `;
 }
 
-/** Asks first, because both lock the sender out. */
-function Changes({ button, act }) {
-  const [asks, setAsks] = useState("");
-  const [own, setOwn] = useState("");
-  if (!asks) {
+/** Asks for confirmation, because both actions lock the sender out. */
+function DestructiveActions({ button, act }) {
+  const [confirming, setConfirming] = useState("");
+  const [ownSecret, setOwnSecret] = useState("");
+  if (!confirming) {
     return html`
       <p class="buttons">
-        ${button("New secret", () => setAsks("renew"))} ${button("Remove", () => setAsks("remove"))}
+        ${button("New secret", () => setConfirming("renew"))}${" "}
+        ${button("Remove", () => setConfirming("remove"))}
       </p>
     `;
   }
   return html`
     <p role="alert">
       ${
-        asks === "renew"
-          ? "Requests with the present secret will be refused at once."
-          : "Its address ends for good. Its runs go on."
+        confirming === "renew"
+          ? "Requests with the current secret will be rejected immediately."
+          : "Its URL will stop working permanently. Its runs continue."
       }
     </p>
     ${
-      asks === "renew" &&
+      confirming === "renew" &&
       html`
         <p>
           <label>
-            The sender's signing secret, if it makes its own${" "}
+            The sender's signing secret, if it generates its own${" "}
             <input
               type="password"
               autocomplete="off"
-              value=${own}
-              onInput=${(e) => setOwn(e.target.value.trim())}
+              value=${ownSecret}
+              onInput=${(e) => setOwnSecret(e.target.value.trim())}
             />
           </label>
         </p>
       `
     }
     <p class="buttons">
-      ${button(asks === "renew" ? "Replace the secret" : "Remove the webhook", () => {
-        setAsks("");
-        setOwn("");
-        act(asks, asks === "renew" && own ? { secret: own } : {});
+      ${button(confirming === "renew" ? "Replace the secret" : "Remove the webhook", () => {
+        setConfirming("");
+        setOwnSecret("");
+        act(confirming, confirming === "renew" && ownSecret ? { secret: ownSecret } : {});
       })}${" "}
-      <button onClick=${() => setAsks("")}>Keep</button>
+      <button onClick=${() => setConfirming("")}>Keep</button>
     </p>
   `;
 }

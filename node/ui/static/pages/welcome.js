@@ -1,13 +1,13 @@
-// What a mesh without any workflow shows: three steps to the first run, which tick themselves off.
+// Onboarding for a mesh without workflows: three steps to the first run, checked off automatically.
 
-import { insist, sentence, topic } from "../api.js";
+import { errorMessage, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
 
 const MODULE = "first_steps";
-const FILE = `from coflux import task, workflow
+const SOURCE = `from coflux import task, workflow
 
 @task()
 def double(n: int):
@@ -15,22 +15,22 @@ def double(n: int):
 
 @workflow()
 def numbers(count: int = 10):
-    """Doubles some numbers, each in a process of its own."""
+    """Doubles some numbers, each in its own process."""
     return sum(double.map(range(count)))
 `;
 
 export function Welcome({ workspace, runs }) {
-  const flows = useLive(topic("workspaces", workspace, "workflows"), 1000).value ?? {};
+  const workflows = useLive(topic("workspaces", workspace, "workflows"), 1000).value ?? {};
   const [copied, setCopied] = useState(false);
   const [problem, setProblem] = useState("");
-  const ours = flows[`${MODULE}/numbers`];
-  const served = ours ?? Object.values(flows)[0];
+  const example = workflows[`${MODULE}/numbers`];
+  const served = example ?? Object.values(workflows)[0];
   const done = runs.find((r) => r.completedAt !== null);
   const host = location.host === "localhost:7777" ? "" : `--host ${location.host} `;
   const run = async () => {
     setProblem("");
     try {
-      await insist("/api/submit_workflow", {
+      await postIdempotent("/api/submit_workflow", {
         workspaceId: workspace,
         module: MODULE,
         target: "numbers",
@@ -38,7 +38,7 @@ export function Welcome({ workspace, runs }) {
         namedArguments: {},
       });
     } catch (error) {
-      setProblem(sentence(error));
+      setProblem(errorMessage(error));
     }
   };
   return html`
@@ -51,33 +51,33 @@ export function Welcome({ workspace, runs }) {
             !served &&
             html`
               <div onClick=${(e) => e.target.closest("button") && setCopied(true)}>
-                <${Copyable} text=${FILE} />
+                <${Copyable} text=${SOURCE} />
               </div>
             `
           }
         <//>
         <${Step} done=${served}>
-          In the same directory, let a worker run it. It uses changes as soon as you save them.
+          In the same directory, start a worker. It picks up changes as soon as you save them.
           ${!served && html`<${Copyable} text=${`coflux ${host}worker --watch ${MODULE}`} />`}
         <//>
         <${Step} done=${done}>
           Run it.${" "}
           ${
-            ours &&
+            example &&
             !runs.length &&
             html`<button class="primary" onClick=${run}>Run numbers</button>`
           }
           ${
             served &&
-            !ours &&
+            !example &&
             !runs.length &&
             html`<a href=${href("workflows")}>Choose a workflow</a>`
           }
-          ${runs.length > 0 && html`<a href=${href("run", [runs[0].runId])}>Look at the run</a>`}${" "}
+          ${runs.length > 0 && html`<a href=${href("run", [runs[0].runId])}>View the run</a>`}${" "}
           <span class="problem" role="alert">${problem}</span>
         <//>
       </ol>
-      <p class="quiet">The <a href="docs/tutorial">tutorial</a> goes on from here.</p>
+      <p class="quiet">Continue with the <a href="docs/tutorial">tutorial</a>.</p>
     </section>
   `;
 }

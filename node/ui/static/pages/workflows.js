@@ -1,11 +1,11 @@
-// The workflows of the workspace with how their latest runs went, and the form that starts one.
+// The workspace's workflows with their recent runs, and the form that starts one.
 
-import { along } from "../arrow-keys.js";
 import { topic } from "../api.js";
+import { focusWithArrowKeys } from "../arrow-keys.js";
 import { now } from "../connection.js";
+import { ago, dueTime, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
-import { ago, clock, due, duration } from "../format.js";
 import { html } from "../view.js";
 import { Start } from "./start.js";
 
@@ -29,11 +29,11 @@ function List({ workspace }) {
   const schedules = Object.values(
     useLive(topic("workspaces", workspace, "schedules"), 10_000).value ?? {},
   );
-  const flows = Object.entries(value ?? {}).sort(([a], [b]) => a.localeCompare(b));
-  const next = (flow) =>
+  const workflows = Object.entries(value ?? {}).sort(([a], [b]) => a.localeCompare(b));
+  const next = (workflow) =>
     Math.min(
       ...schedules
-        .filter((s) => s.module === flow.module && s.target === flow.target && s.next)
+        .filter((s) => s.module === workflow.module && s.target === workflow.target && s.next)
         .map((s) => s.next),
     );
   return html`
@@ -45,7 +45,7 @@ function List({ workspace }) {
       ${problem && html`<p class="problem">${problem}</p>`}
       ${
         value &&
-        flows.length === 0 &&
+        workflows.length === 0 &&
         html`
           <p>
             No node serves a workflow in this workspace. Start one with <code>--repo MODULE</code>.
@@ -54,57 +54,63 @@ function List({ workspace }) {
       }
       <div class="flows" role="list">
         ${
-          flows.length > 0 &&
+          workflows.length > 0 &&
           html`
             <div class="flow heads" aria-hidden="true">
               <span>Name</span>
               <span class="about"></span>
               <span class="latest">Latest runs</span>
-              <span class="number">good</span>
-              <span class="number">usually</span>
+              <span class="number">OK</span>
+              <span class="number">median</span>
               <span class="next">next</span>
               <span class="button">Run</span>
             </div>
           `
         }
-        ${flows.map(
-          ([name, flow]) => html`<${Flow} key=${name} flow=${flow} next=${next(flow)} />`,
+        ${workflows.map(
+          ([name, workflow]) => html`
+            <${WorkflowRow} key=${name} workflow=${workflow} next=${next(workflow)} />
+          `,
         )}
       </div>
     </div>
   `;
 }
 
-function Flow({ flow, next }) {
-  const soon = Number.isFinite(next) ? next - now.value : null;
+function WorkflowRow({ workflow, next }) {
+  const untilNext = Number.isFinite(next) ? next - now.value : null;
   return html`
     <div class="flow" role="listitem">
-      <a class="name" href=${href("workflows", [flow.module, flow.target])}>
-        <b>${flow.target}</b> <span class="quiet">${flow.module}</span>
+      <a class="name" href=${href("workflows", [workflow.module, workflow.target])}>
+        <b>${workflow.target}</b> <span class="quiet">${workflow.module}</span>
       </a>
-      <span class="quiet about">${flow.description ?? ""}</span>
-      <${Latest} runs=${flow.runs} />
-      <span class="number" title="Of the latest runs that completed or failed">
-        ${flow.success === null ? "" : `${Math.floor(100 * flow.success)} %`}
+      <span class="quiet about">${workflow.description ?? ""}</span>
+      <${LatestRuns} runs=${workflow.runs} />
+      <span class="number" title="Success rate of the latest runs that completed or failed">
+        ${workflow.success === null ? "" : `${Math.floor(100 * workflow.success)} %`}
       </span>
       <span class="number" title="Median duration">
-        ${flow.medianMs === null ? "" : duration(flow.medianMs)}
+        ${workflow.medianMs === null ? "" : duration(workflow.medianMs)}
       </span>
-      <span class="quiet next" title=${soon === null ? null : due(next)}>
-        ${soon === null ? "" : soon < 60_000 ? "now" : `in ${ago(soon)}`}
+      <span class="quiet next" title=${untilNext === null ? null : dueTime(next)}>
+        ${untilNext === null ? "" : untilNext < 60_000 ? "now" : `in ${ago(untilNext)}`}
       </span>
-      <a class="button" href=${href("workflows", [flow.module, flow.target])}>Run</a>
+      <a class="button" href=${href("workflows", [workflow.module, workflow.target])}>Run</a>
     </div>
   `;
 }
 
-/** The latest runs, the newest at the right. The height of a bar is the duration, its colour the state. */
-export function Latest({ runs }) {
-  const took = (r) => (r.completedAt ?? now.value) - (r.rerunAt ?? r.createdAt) - (r.waitedMs ?? 0);
+/**
+ * The latest runs as bars, the newest on the right. Height shows the duration, and color the state.
+ */
+export function LatestRuns({ runs }) {
+  const elapsed = (r) =>
+    (r.completedAt ?? now.value) - (r.rerunAt ?? r.createdAt) - (r.waitedMs ?? 0);
   const completed = runs.filter((r) => r.status === "completed");
-  const most = Math.max(1, ...(completed.length ? completed : runs).map(took)); // one that waits for days must not flatten the others
+  // A run that waits for days must not flatten the others.
+  const max = Math.max(1, ...(completed.length ? completed : runs).map(elapsed));
   return html`
-    <span class="latest" onKeyDown=${along}>
+    <span class="latest" onKeyDown=${focusWithArrowKeys}>
       ${[...runs].reverse().map(
         (r) => html`
           <a
@@ -112,10 +118,12 @@ export function Latest({ runs }) {
             tabindex=${r === runs[0] ? 0 : -1}
             class=${r.status}
             href=${href("run", [r.runId])}
-            title=${`${clock(r.createdAt)}: ${r.status}, ${duration(took(r))}`}
-            aria-label=${`${r.status}, ${duration(took(r))}`}
+            title=${`${timestamp(r.createdAt)}: ${r.status}, ${duration(elapsed(r))}`}
+            aria-label=${`${r.status}, ${duration(elapsed(r))}`}
           >
-            <i style=${{ height: `${Math.min(100, Math.max(12, (100 * took(r)) / most))}%` }}></i>
+            <i
+              style=${{ height: `${Math.min(100, Math.max(12, (100 * elapsed(r)) / max))}%` }}
+            ></i>
           </a>
         `,
       )}

@@ -1,48 +1,53 @@
-// Why a run has failed: the failures that no failure below them explains, grouped by where they were raised.
+// Finds the root cause of a failed run: failed steps without failed children, grouped by where the
+// error was raised.
 
-/** What makes two failures the same: messages often name a file or a number, the line of code does not. */
-function kind(attempt) {
+/**
+ * Identifies a failure by its source line, because messages often include a file name or a number.
+ */
+function signature(attempt) {
   const { error, reason } = attempt;
   return error
     ? `${error.type} ${error.frame?.file}:${error.frame?.line}`
     : (reason ?? attempt.status);
 }
 
-/** Whether a step has no result though it is over. */
-export function bad(step) {
+/** Returns whether a step failed or was abandoned. */
+export function isFailed(step) {
   return step.state === "failed" || step.state === "abandoned";
 }
 
-/** Whether a step has failed, and no rerun has made its call again. */
-export function stands(step) {
-  return bad(step) && !step.replacedBy;
+/** Returns whether a step failed and has not been replaced by a rerun. */
+export function isUnresolved(step) {
+  return isFailed(step) && !step.replacedBy;
 }
 
 /**
- * The cause: { step, like, same, all }: a step that has failed, those that have failed like it with itself, how many these are, and how many there are of it. It is the one
- * that the workflow itself has failed with, or else the most frequent one; null if the workflow has not failed.
+ * Returns { step, similar, similarCount, total }: a failed step, the steps with the same failure
+ * (including itself), their number, and the number of calls to its task. Prefers the failure that
+ * the workflow itself raised, then the most frequent one. Returns null if the workflow has not
+ * failed.
  */
 export function causeOf(steps, root) {
-  if (root?.state === "cancelled") return { step: root, same: 1, all: 1 };
-  if (!root?.over || !bad(root)) return null;
+  if (root?.state === "cancelled") return { step: root, similarCount: 1, total: 1 };
+  if (!root?.finished || !isFailed(root)) return null;
   const groups = new Map();
   for (const step of steps) {
-    if (!stands(step) || step.children.some(stands)) continue;
-    const key = `${step.module}/${step.name} ${kind(step.last)}`;
+    if (!isUnresolved(step) || step.children.some(isUnresolved)) continue;
+    const key = `${step.module}/${step.name} ${signature(step.last)}`;
     if (!groups.has(key)) groups.set(key, []);
     groups.get(key).push(step);
   }
-  const all = [...groups.values()].sort((a, b) => b.length - a.length);
-  const group = all.find(([step]) => kind(step.last) === kind(root.last)) ??
-    (root.last.error ? null : all[0]) ?? [root];
+  const sorted = [...groups.values()].sort((a, b) => b.length - a.length);
+  const group = sorted.find(([step]) => signature(step.last) === signature(root.last)) ??
+    (root.last.error ? null : sorted[0]) ?? [root];
   const { module, name } = group[0];
-  const equal = steps.filter(
+  const siblings = steps.filter(
     (s) => s.module === module && s.name === name && !s.replacedBy && !s.fromBatch,
   );
   return {
     step: group[0],
-    like: group,
-    same: group.length,
-    all: equal.reduce((n, s) => n + (s.items ?? 1), 0),
+    similar: group,
+    similarCount: group.length,
+    total: siblings.reduce((n, s) => n + (s.items ?? 1), 0),
   };
 }

@@ -1,12 +1,12 @@
-// The canvas of the timeline.
+// Draws the timeline's canvas.
 
 import { duration } from "../format.js";
-import { put } from "./pool.js";
+import { setIfChanged } from "./pool.js";
 
 const HEIGHT = 28;
-const NARROW = 560; // below, there is room for a thin bar under each name only
+const NARROW = 560; // below this width, only a thin bar fits under each name
 
-const STATES = {
+const STATE_COLORS = {
   completed: "--good",
   failed: "--bad",
   abandoned: "--bad",
@@ -18,31 +18,33 @@ const STATES = {
   recurred: "--good",
 };
 
-/** Where the bars are within the scroller. */
-export function span({ clientWidth: width, clientHeight: height }) {
+/** Returns the area of the bars within the scroller. */
+export function chartArea({ clientWidth: width, clientHeight: height }) {
   const narrow = width < NARROW;
   const left = narrow ? 12 : Math.min(410, Math.round(width * 0.46));
   return { width, height, narrow, left, right: width - (narrow ? 12 : 24) };
 }
 
-function colours() {
+function themeColors() {
   const style = getComputedStyle(document.documentElement);
-  const colour = (name) => style.getPropertyValue(name).trim();
+  const color = (name) => style.getPropertyValue(name).trim();
   return {
-    line: colour("--line"),
-    idle: colour("--idle"),
-    ...Object.fromEntries(Object.entries(STATES).map(([state, name]) => [state, colour(name)])),
+    line: color("--line"),
+    idle: color("--idle"),
+    ...Object.fromEntries(
+      Object.entries(STATE_COLORS).map(([state, name]) => [state, color(name)]),
+    ),
   };
 }
 
-/** The marks of the time axis: at most five, at round times. */
-function marks({ from, to }) {
-  const least = (to - from) / 5;
+/** Returns up to five axis ticks at round times. */
+function tickOffsets({ from, to }) {
+  const min = (to - from) / 5;
   const units = [
     1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 15_000, 30_000, 60_000, 120_000,
     300_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 21_600_000, 43_200_000,
   ];
-  const unit = units.find((u) => u >= least) ?? Math.ceil(least / 86_400_000) * 86_400_000;
+  const unit = units.find((u) => u >= min) ?? Math.ceil(min / 86_400_000) * 86_400_000;
   return Array.from({ length: Math.floor((to - from) / unit) + 1 }, (_, i) => i * unit);
 }
 
@@ -51,27 +53,27 @@ function scale({ left, right }, { from, to }) {
   return (at) => left + (at - from) * factor;
 }
 
-/** Writes the times above the chart. */
-export function ticks(axis, area, time) {
+/** Renders the time labels above the chart. */
+export function drawAxis(axis, area, time) {
   const x = scale(area, time);
-  const all = area.narrow ? [] : marks(time);
-  while (axis.childElementCount < all.length) axis.append(document.createElement("span"));
+  const offsets = area.narrow ? [] : tickOffsets(time);
+  while (axis.childElementCount < offsets.length) axis.append(document.createElement("span"));
   [...axis.children].forEach((element, i) => {
-    element.hidden = i >= all.length;
+    element.hidden = i >= offsets.length;
     if (element.hidden) return;
-    put(
+    setIfChanged(
       element,
       "textContent",
       i === 0
         ? "0"
-        : duration(all[i]).replace(".0 s", " s").replace(" 0 s", "").replace(" 0 min", ""),
+        : duration(offsets[i]).replace(".0 s", " s").replace(" 0 s", "").replace(" 0 min", ""),
     );
-    put(element.style, "left", `${Math.round(x(time.from + all[i]))}px`);
+    setIfChanged(element.style, "left", `${Math.round(x(time.from + offsets[i]))}px`);
   });
 }
 
 /** Draws the bars of the rows from first to last. */
-export function chart(canvas, area, time, rows, first, last, top) {
+export function drawChart(canvas, area, time, rows, first, last, top) {
   const ratio = devicePixelRatio || 1;
   const { width, height, narrow } = area;
   if (canvas.width !== Math.round(width * ratio) || canvas.height !== Math.round(height * ratio)) {
@@ -83,45 +85,46 @@ export function chart(canvas, area, time, rows, first, last, top) {
   const context = canvas.getContext("2d");
   context.setTransform(ratio, 0, 0, ratio, 0, 0);
   context.clearRect(0, 0, width, height);
-  const pen = { context, x: scale(area, time), colour: colours(), now: time.now, narrow };
+  const pen = { context, x: scale(area, time), color: themeColors(), now: time.now, narrow };
   if (!narrow) {
-    context.fillStyle = pen.colour.line;
-    for (const mark of marks(time)) {
-      context.fillRect(Math.round(pen.x(time.from + mark)), 0, 1, height);
+    context.fillStyle = pen.color.line;
+    for (const offset of tickOffsets(time)) {
+      context.fillRect(Math.round(pen.x(time.from + offset)), 0, 1, height);
     }
   }
   context.save();
   context.beginPath();
-  context.rect(area.left, 0, width - area.left, height); // of a run that was run again, earlier attempts are to the left of it
+  // Clips the attempts from before a rerun.
+  context.rect(area.left, 0, width - area.left, height);
   context.clip();
   for (let i = first; i < last; i++) {
     const y = i * HEIGHT - top;
-    if (rows[i].item.steps) folded(pen, rows[i].item, y);
-    else single(pen, rows[i].item, y);
+    if (rows[i].item.steps) drawGroup(pen, rows[i].item, y);
+    else drawStep(pen, rows[i].item, y);
   }
   context.restore();
 }
 
-/** One step: a thin line while it waited, and a bar for each attempt. */
-function single({ context, x, colour, now, narrow }, step, y) {
-  const [above, high] = narrow ? [24, 3] : [8, 12];
+/** Draws a step: a thin line while it was queued, and a bar for each attempt. */
+function drawStep({ context, x, color, now, narrow }, step, y) {
+  const [top, barHeight] = narrow ? [24, 3] : [8, 12];
   for (const attempt of step.attempts) {
-    const begun = x(attempt.assignedAt ?? now);
-    const made = x(attempt.createdAt);
-    context.fillStyle = colour.idle;
-    if (begun > made && !(attempt.completedAt && !attempt.assignedAt)) {
-      context.fillRect(made, y + above + high / 2 - 1, begun - made, 2);
+    const startX = x(attempt.assignedAt ?? now);
+    const createdX = x(attempt.createdAt);
+    context.fillStyle = color.idle;
+    if (startX > createdX && !(attempt.completedAt && !attempt.assignedAt)) {
+      context.fillRect(createdX, y + top + barHeight / 2 - 1, startX - createdX, 2);
     }
     if (!attempt.assignedAt) continue;
     const last = attempt === step.last;
-    context.fillStyle = colour[last ? step.state : attempt.status];
+    context.fillStyle = color[last ? step.state : attempt.status];
     context.globalAlpha = last ? 1 : 0.5;
     context.beginPath();
     context.roundRect(
-      begun,
-      y + above,
-      Math.max(2, x(attempt.completedAt ?? now) - begun),
-      high,
+      startX,
+      y + top,
+      Math.max(2, x(attempt.completedAt ?? now) - startX),
+      barHeight,
       narrow ? 1 : 3,
     );
     context.fill();
@@ -129,15 +132,15 @@ function single({ context, x, colour, now, narrow }, step, y) {
   }
 }
 
-/** Equal steps in miniature: what cannot be seen, as it would cover the same pixels, is not drawn. */
-function folded({ context, x, colour, now, narrow }, fold, y) {
-  const [above, room] = narrow ? [23, 4] : [4, 20];
-  const pitch = Math.min(room / fold.lanes, 6);
-  const offset = y + above + (room - pitch * fold.lanes) / 2;
-  const drawn = {}; // by colour and pixel row: how far to the right it is drawn
+/** Draws a group of steps in miniature, skipping bars that would cover the same pixels. */
+function drawGroup({ context, x, color, now, narrow }, group, y) {
+  const [top, available] = narrow ? [23, 4] : [4, 20];
+  const pitch = Math.min(available / group.lanes, 6);
+  const offset = y + top + (available - pitch * group.lanes) / 2;
+  const drawn = {}; // rightmost x drawn, by status and pixel row
+  // Draw failures last, so that a few stand out among thousands.
   for (const failed of [false, true]) {
-    // a few that failed are seen above thousands of others
-    for (const { lane, attempt } of fold.bars) {
+    for (const { lane, attempt } of group.bars) {
       if ((attempt.status === "failed") !== failed) continue;
       const from = x(attempt.assignedAt);
       const to = Math.max(from + (failed ? 2 : 1), x(attempt.completedAt ?? now) - 0.5);
@@ -145,7 +148,7 @@ function folded({ context, x, colour, now, narrow }, fold, y) {
       const reached = (drawn[attempt.status] ??= []);
       if (to <= reached[row]) continue;
       reached[row] = to;
-      context.fillStyle = colour[attempt.status];
+      context.fillStyle = color[attempt.status];
       context.fillRect(
         from,
         offset + lane * pitch,

@@ -1,31 +1,37 @@
-// What two runs have done, task by task.
+// Compares two runs task by task.
 
 const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 1];
 
-/** The steps of a run by task: { steps, failed, median, total }, in the order in which they began. Times are those of the latest attempts, in ms. */
+/**
+ * Groups a run's steps by task, in start order: { steps, failed, times }. times are the durations
+ * of the latest attempts, in ms.
+ */
 function tasks(model) {
-  const found = new Map();
+  const byTask = new Map();
   for (const step of model.steps.values()) {
     const key = `${step.module}/${step.name}`;
-    if (!found.has(key)) found.set(key, { steps: 0, failed: 0, times: [] });
-    const task = found.get(key);
+    if (!byTask.has(key)) byTask.set(key, { steps: 0, failed: 0, times: [] });
+    const task = byTask.get(key);
     task.steps++;
     if (step.state === "failed" || step.state === "abandoned") task.failed++;
     if (step.last.assignedAt && step.last.completedAt) {
       task.times.push(step.last.completedAt - step.last.assignedAt);
     }
   }
-  return found;
+  return byTask;
 }
 
-const SLOWER = 1.5;
-const NOTICEABLE = 1000; // ms
+const MIN_FACTOR = 1.5;
+const MIN_DIFFERENCE = 1000; // ms
 
-/** Rows for all tasks of two runs, { key, name, sides: [a, b], factor }: factor is how much longer the second took, if that is worth a word. */
-export function compared(a, b) {
-  const [one, other] = [tasks(a), tasks(b)];
-  return [...new Set([...one.keys(), ...other.keys()])].map((key) => {
-    const sides = [one.get(key), other.get(key)].map(
+/**
+ * Returns { key, name, sides: [a, b], factor } for each task of two runs. factor is the second
+ * run's duration relative to the first, or null if the difference is insignificant.
+ */
+export function compareTasks(a, b) {
+  const [tasksA, tasksB] = [tasks(a), tasks(b)];
+  return [...new Set([...tasksA.keys(), ...tasksB.keys()])].map((key) => {
+    const sides = [tasksA.get(key), tasksB.get(key)].map(
       (task) =>
         task && {
           ...task,
@@ -37,8 +43,8 @@ export function compared(a, b) {
     const factor =
       before &&
       after &&
-      Math.abs(after - before) > NOTICEABLE &&
-      (after / before > SLOWER || before / after > SLOWER)
+      Math.abs(after - before) > MIN_DIFFERENCE &&
+      (after / before > MIN_FACTOR || before / after > MIN_FACTOR)
         ? after / before
         : null;
     return { key, name: key.split("/").pop(), sides, factor };

@@ -1,14 +1,16 @@
-// Asks before a step of a durable run is run again, if that forgets a failure that it has handled.
+// Asks for confirmation before rerunning a step of a durable run, if that would discard a failure
+// that the workflow has handled.
 
 import { get, topic } from "../api.js";
 
-/** Returns whether to go ahead. */
-export async function mayForget(workspace, run, step) {
-  const found = await get(
+/** Returns whether to proceed. */
+export async function confirmRerun(workspace, run, step) {
+  const observations = await get(
     topic("workspaces", workspace, "runs", run, "steps", step, "observations"),
   ).catch(() => null);
-  if (!found?.handledFailure || found.strict) return true;
+  if (!observations?.handledFailure || observations.strict) return true;
   return confirm(
-    `In run ${run}, ${found.handledFailure}. If that step succeeds now, the workflow takes its other path as well. Continue?`,
+    `In run ${run}, ${observations.handledFailure}. ` +
+      "If that step succeeds now, the workflow takes its other path as well. Continue?",
   );
 }

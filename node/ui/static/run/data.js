@@ -1,36 +1,39 @@
-// Values as what they are: tables, texts and Markdown. Anything else is written as in Python.
+// Renders values as tables, text or Markdown where possible, and otherwise in Python syntax.
 
-import { Exact } from "../api.js";
-import { Markdown } from "../markdown.js";
+import { ExactNumber } from "../api.js";
 import { count } from "../format.js";
+import { Markdown } from "../markdown.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
 
-const ROWS = 200;
-const COLUMNS = 50;
+const MAX_ROWS = 200;
+const MAX_COLUMNS = 50;
 
-/** The table in encoded data, { columns, rows, total, width }: the beginning of a DataFrame, or a list of dicts that have the same keys. null if there is none. */
+/**
+ * Returns encoded data as a table, { columns, rows, total, width }, if it is the head of a
+ * DataFrame or a list of dicts with similar keys. Otherwise returns null.
+ */
 export function tableIn(data) {
   if (data?.type === "ref") return data.table ?? null;
   if (!Array.isArray(data) || data.length === 0) return null;
-  const all = data.map(fields);
-  const columns = [...new Set(all.flatMap((one) => [...(one?.keys() ?? [])]))];
+  const records = data.map(fields);
+  const columns = [...new Set(records.flatMap((record) => [...(record?.keys() ?? [])]))];
   if (
     columns.length === 0 ||
-    columns.length > COLUMNS ||
-    !all.every((one) => one?.size >= columns.length / 2)
+    columns.length > MAX_COLUMNS ||
+    !records.every((record) => record?.size >= columns.length / 2)
   ) {
     return null;
   }
   return {
     columns,
-    rows: all.slice(0, ROWS).map((one) => columns.map((name) => one.get(name))),
+    rows: records.slice(0, MAX_ROWS).map((record) => columns.map((name) => record.get(name))),
     total: data.length,
     width: columns.length,
   };
 }
 
-/** The items of a dict whose keys are texts; null for anything else. */
+/** Returns the items of a dict with string keys, or null for other values. */
 function fields(data) {
   if (data?.type !== "dict" || !Array.isArray(data.items)) return null;
   const pairs = Array.from({ length: data.items.length / 2 }, (_, i) =>
@@ -39,8 +42,8 @@ function fields(data) {
   return pairs.every(([key]) => typeof key === "string") ? new Map(pairs) : null;
 }
 
-/** A number as people read it, with at least two decimals that count. */
-export function rounded(number) {
+/** Rounds a number for display, keeping at least two significant decimals. */
+export function formatNumber(number) {
   if (Number.isInteger(number) || Math.abs(number) >= 1e15) return String(number);
   if (Math.abs(number) < 0.001) return String(Number(number.toPrecision(4)));
   return String(
@@ -52,13 +55,13 @@ export function Table({ columns, rows, total, width, references }) {
   const cell = (value) => {
     if (value === null || value === undefined) return html`<td></td>`;
     if (typeof value === "number") {
-      return html`<td class="number" title=${value}>${rounded(value)}</td>`;
+      return html`<td class="number" title=${value}>${formatNumber(value)}</td>`;
     }
-    return value instanceof Exact
+    return value instanceof ExactNumber
       ? html`<td class="number">${value.text}</td>`
       : html`<td>${typeof value === "string" ? value : pretty(value, references)}</td>`;
   };
-  const cut = [
+  const truncated = [
     total > rows.length && `${rows.length.toLocaleString("en")} of ${count(total, "row")}`,
     width > columns.length && `${columns.length} of ${count(width, "column")}`,
   ].filter(Boolean);
@@ -69,12 +72,12 @@ export function Table({ columns, rows, total, width, references }) {
         <tbody>${rows.map((row) => html`<tr>${row.map(cell)}</tr>`)}</tbody>
       </table>
     </div>
-    ${cut.length > 0 && html`<p class="quiet">${cut.join(", ")}</p>`}
+    ${truncated.length > 0 && html`<p class="quiet">${truncated.join(", ")}</p>`}
   `;
 }
 
-/** What is better not written as in Python; null for anything else. */
-function special(data, references) {
+/** Renders data that has a better form than Python syntax, or returns null. */
+function renderRich(data, references) {
   const table = tableIn(data);
   if (table) return html`<${Table} ...${table} references=${references} />`;
   if (typeof data === "string" && data.trim().includes("\n")) {
@@ -83,13 +86,13 @@ function special(data, references) {
       : html`<pre>${data}</pre>`;
   }
   const parts = [...(fields(data) ?? [])].map(([name, part]) => [name, part, tableIn(part)]);
-  if (!parts.some(([, , found]) => found)) return null;
+  if (!parts.some(([, , partTable]) => partTable)) return null;
   return parts.map(
-    ([name, part, found]) => html`
+    ([name, part, partTable]) => html`
       <h3 key=${name}>${name}</h3>
       ${
-        found
-          ? html`<${Table} ...${found} references=${references} />`
+        partTable
+          ? html`<${Table} ...${partTable} references=${references} />`
           : html`<pre>${pretty(part, references)}</pre>`
       }
     `,
@@ -97,13 +100,13 @@ function special(data, references) {
 }
 
 export function Data({ data, references }) {
-  const [written, setWritten] = useState(false);
-  const shown = special(data, references);
-  if (!shown) return html`<pre>${pretty(data, references)}</pre>`;
+  const [raw, setRaw] = useState(false);
+  const rich = renderRich(data, references);
+  if (!rich) return html`<pre>${pretty(data, references)}</pre>`;
   return html`
-    ${written ? html`<pre>${pretty(data, references)}</pre>` : shown}
-    <button class="link" onClick=${() => setWritten(!written)}>
-      ${written ? "Show it as before" : "Show it as Python writes it"}
+    ${raw ? html`<pre>${pretty(data, references)}</pre>` : rich}
+    <button class="link" onClick=${() => setRaw(!raw)}>
+      ${raw ? "Show formatted" : "Show as Python"}
     </button>
   `;
 }

@@ -1,47 +1,53 @@
-// The whole document of a step, which the short form leaves out.
+// Loads a step's full document. The run's event stream only carries summaries.
 
-import { get, sentence } from "../api.js";
+import { errorMessage, get } from "../api.js";
 import { useEffect, useState } from "../view.js";
 
-const KEPT = 50;
+const CACHE_SIZE = 50;
 const documents = new Map(); // promises, by path and version
 
-function read(path, version) {
+function fetchCached(path, version) {
   const key = `${path} ${version}`;
   if (!documents.has(key)) {
-    const found = get(path);
-    found.catch(() => documents.delete(key));
-    documents.set(key, found);
-    if (documents.size > KEPT) documents.delete(documents.keys().next().value);
+    const promise = get(path);
+    promise.catch(() => documents.delete(key));
+    documents.set(key, promise);
+    if (documents.size > CACHE_SIZE) documents.delete(documents.keys().next().value);
   }
   return documents.get(key);
 }
 
-/** The result of an execution, or of the one that it has the outcome of; null while there is none. */
+/**
+ * Returns an execution's result, following references to other executions, or null if there is none
+ * yet.
+ */
 export function outcome(result) {
   return result?.execution ? outcome(result.result) : result;
 }
 
-/** The document of a step of the model, read again when the step changes: { doc, problem }. steps is the path of all steps. */
+/**
+ * Returns { doc, problem } for a step, and reloads when the step changes. steps is the path of the
+ * run's steps.
+ */
 export function useDetails(steps, step) {
-  const [found, setFound] = useState({});
+  const [state, setState] = useState({});
   const path = step && `${steps}/${step.number}`;
   const version =
     step && `${step.attempts.length} ${step.state} ${Object.values(step.streams).join(" ")}`;
   useEffect(() => {
     if (!path) return undefined;
-    let ended = false;
-    read(path, version).then(
+    let canceled = false;
+    fetchCached(path, version).then(
       (doc) => {
-        if (!ended) setFound({ path, doc });
+        if (!canceled) setState({ path, doc });
       },
       (error) => {
-        if (!ended) setFound({ path, problem: sentence(error) });
+        if (!canceled) setState({ path, problem: errorMessage(error) });
       },
     );
     return () => {
-      ended = true;
+      canceled = true;
     };
   }, [path, version]);
-  return found.path === path ? found : {};
+  return state.path === path ? state : {};
 }

@@ -1,28 +1,28 @@
-// The files that the steps of a run have kept, with a preview of the selected one.
+// The files that a run's steps saved, with a preview of the selected one.
 
-import { get, sentence, topic } from "../api.js";
+import { errorMessage, get, topic } from "../api.js";
 import { bytes, count } from "../format.js";
 import { html, useEffect, useMemo, useState } from "../view.js";
 import { Preview, isImage } from "./preview.js";
 
-const LISTED = 200; // assets, and files of each
+const MAX_LISTED = 200; // assets, and files per asset
 
-/** The assets of a run, the newest step first: { id, step, asset }. */
+/** Returns a run's assets as { id, step, asset }, newest step first. */
 export function assetsOf(steps) {
-  const found = new Map();
+  const assets = new Map();
   for (const step of [...steps.values()].sort((a, b) => b.number - a.number)) {
     for (const attempt of step.attempts) {
       for (const [id, asset] of Object.entries(attempt.assets ?? {})) {
-        found.set(id, { id, step, asset });
+        assets.set(id, { id, step, asset });
       }
     }
   }
-  return [...found.values()];
+  return [...assets.values()];
 }
 
 export function Files({ model, version, tabs }) {
   const assets = useMemo(() => assetsOf(model.steps), [model, version]);
-  const [chosen, choose] = useState(null); // { path, entry }
+  const [selected, onSelect] = useState(null); // { path, entry }
   return html`
     <div class="timeline">
       <div class="strip">${tabs}</div>
@@ -31,12 +31,12 @@ export function Files({ model, version, tabs }) {
           assets.length === 0 &&
           html`
             <p class="quiet">
-              ${model.root.over ? "No step has kept a file." : "No step has kept a file yet."} Steps
-              keep files with <code>asset(PATH)</code>.
+              ${model.root.finished ? "No step has saved a file." : "No step has saved a file yet."}${" "}
+              Steps save files with <code>asset(PATH)</code>.
             </p>
           `
         }
-        ${assets.slice(0, LISTED).map(
+        ${assets.slice(0, MAX_LISTED).map(
           ({ id, step, asset }, i) => html`
             <${Asset}
               key=${id}
@@ -44,16 +44,16 @@ export function Files({ model, version, tabs }) {
               step=${step}
               asset=${asset}
               first=${i === 0}
-              chosen=${chosen}
-              choose=${choose}
+              selected=${selected}
+              onSelect=${onSelect}
             />
           `,
         )}
         ${
-          assets.length > LISTED &&
+          assets.length > MAX_LISTED &&
           html`
             <p class="quiet">
-              and ${count(assets.length - LISTED, "asset")} more, of earlier steps
+              and ${count(assets.length - MAX_LISTED, "asset")} more from earlier steps
             </p>
           `
         }
@@ -61,52 +61,52 @@ export function Files({ model, version, tabs }) {
     </div>
     <section class="inspector" aria-label="Selected file">
       ${
-        chosen &&
+        selected &&
         html`
-          <h2>${chosen.path}</h2>
+          <h2>${selected.path}</h2>
           <p class="facts quiet">
-            <span>${bytes(Number(chosen.entry.size))}</span>
-            <a href=${`blobs/${chosen.entry.blobKey}`} download=${chosen.path.split("/").pop()}>
+            <span>${bytes(Number(selected.entry.size))}</span>
+            <a href=${`blobs/${selected.entry.blobKey}`} download=${selected.path.split("/").pop()}>
               Download
             </a>
           </p>
-          <${Preview} key=${chosen.entry.blobKey} ...${chosen} />
+          <${Preview} key=${selected.entry.blobKey} ...${selected} />
         `
       }
     </section>
   `;
 }
 
-/** One asset with its files. The first file of the first asset is selected by itself. */
-function Asset({ id, step, asset, first, chosen, choose }) {
+/** An asset and its files. A file of the first asset is selected automatically. */
+function Asset({ id, step, asset, first, selected, onSelect }) {
   const [files, setFiles] = useState(asset.entry && { [asset.entry.path]: asset.entry });
   const [problem, setProblem] = useState("");
   useEffect(() => {
     if (!files) {
       get(topic("asset", id)).then(
         ({ entries }) => setFiles(entries),
-        (error) => setProblem(sentence(error)),
+        (error) => setProblem(errorMessage(error)),
       );
     }
   }, [id]);
   const paths = Object.keys(files ?? {}).sort();
   useEffect(() => {
     const path = paths.find(isImage) ?? paths[0];
-    if (first && !chosen && path) choose({ path, entry: files[path] });
+    if (first && !selected && path) onSelect({ path, entry: files[path] });
   }, [files]);
   return html`
     <section>
       <h3>
-        ${asset.name ?? "Files"} <span class="quiet">of ${step.name}, step ${step.number}</span>
+        ${asset.name ?? "Files"} <span class="quiet">from ${step.name}, step ${step.number}</span>
       </h3>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${paths.slice(0, LISTED).map(
+      ${paths.slice(0, MAX_LISTED).map(
         (path) => html`
           <button
             key=${path}
             class="file"
-            aria-pressed=${chosen?.entry === files[path]}
-            onClick=${() => choose({ path, entry: files[path] })}
+            aria-pressed=${selected?.entry === files[path]}
+            onClick=${() => onSelect({ path, entry: files[path] })}
           >
             <span>${path}</span>
             <span class="quiet">${bytes(Number(files[path].size))}</span>
@@ -114,10 +114,10 @@ function Asset({ id, step, asset, first, chosen, choose }) {
         `,
       )}
       ${
-        paths.length > LISTED &&
+        paths.length > MAX_LISTED &&
         html`
           <p class="quiet">
-            and ${count(paths.length - LISTED, "file")} more:${" "}
+            and ${count(paths.length - MAX_LISTED, "file")} more:${" "}
             <code>coflux assets download ${id}</code>
           </p>
         `

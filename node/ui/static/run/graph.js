@@ -1,29 +1,33 @@
-// The graph of a run: which step got the result of which other one, and which step called which.
+// The graph of a run: data dependencies and calls between steps.
 
 import { now } from "../connection.js";
 import { duration } from "../format.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
-import { callsOf, times } from "./model.js";
-
-/** The ways to make boxes, each with how many there may be: one for each step, for each target, or for each module. */
-const LEVELS = [
-  { most: 12, key: (s) => `step ${s.number}`, name: (s) => s.name },
-  { most: 40, key: (s) => `${s.module}/${s.name}`, name: (s) => s.name },
-  { most: Infinity, key: (s) => s.module, name: (s) => s.module },
-];
-const WORST = ["waiting", "failed", "abandoned", "running", "queued", "cancelled"];
+import { callCountText, callsOf } from "./model.js";
 
 /**
- * The graph of steps: boxes by key, { key, name, steps, state, note }, and edges, { from, to, calls }. An edge leads from a result to the step that
- * was given it. Steps that were given none have one from the step that called them, so that a chain is drawn as a chain.
+ * Levels of detail, each with its maximum number of boxes: one box per step, per target or per
+ * module.
+ */
+const LEVELS = [
+  { max: 12, key: (s) => `step ${s.number}`, name: (s) => s.name },
+  { max: 40, key: (s) => `${s.module}/${s.name}`, name: (s) => s.name },
+  { max: Infinity, key: (s) => s.module, name: (s) => s.module },
+];
+const STATE_PRIORITY = ["waiting", "failed", "abandoned", "running", "queued", "cancelled"];
+
+/**
+ * Returns boxes, { key, name, steps } by key, and edges, { from, to, calls }. An edge leads from a
+ * result to the step that received it. Steps that received no result get an edge from their caller,
+ * so that a chain is drawn as a chain.
  */
 export function graphOf(steps) {
   const { key, name } = LEVELS.find(
-    (level) => new Set([...steps.values()].map(level.key)).size <= level.most,
+    (level) => new Set([...steps.values()].map(level.key)).size <= level.max,
   );
   const boxes = new Map();
-  const flows = new Map();
-  const calls = new Map();
+  const dataEdges = new Map();
+  const callEdges = new Map();
   const add = (edges, other, to, called) => {
     const from = other && key(other);
     if (from && from !== to) edges.set(`${from} → ${to}`, { from, to, calls: called });
@@ -32,28 +36,31 @@ export function graphOf(steps) {
     const to = key(step);
     if (!boxes.has(to)) boxes.set(to, { key: to, name: name(step), steps: [] });
     boxes.get(to).steps.push(step);
-    for (const number of step.uses) add(flows, steps.get(number), to, false);
-    add(calls, steps.get(step.parent), to, true);
+    for (const number of step.uses) add(dataEdges, steps.get(number), to, false);
+    add(callEdges, steps.get(step.parent), to, true);
   }
-  const given = new Set([...flows.values()].map((edge) => edge.to));
-  for (const [id, edge] of calls) if (!given.has(edge.to)) flows.set(id, edge);
-  return { boxes, edges: [...flows.values()] };
+  const hasInput = new Set([...dataEdges.values()].map((edge) => edge.to));
+  for (const [id, edge] of callEdges) if (!hasInput.has(edge.to)) dataEdges.set(id, edge);
+  return { boxes, edges: [...dataEdges.values()] };
 }
 
-/** What a box says beside its name. */
-function note({ steps }, time) {
+/** Returns the state and caption of a box. */
+function summarize({ steps }, time) {
   const counts = {};
   for (const s of steps) counts[s.state] = (counts[s.state] ?? 0) + 1;
-  const state = WORST.find((s) => counts[s]) ?? "completed";
+  const state = STATE_PRIORITY.find((s) => counts[s]) ?? "completed";
   const from = Math.min(...steps.map((s) => s.from || Infinity));
   const to = steps.some((s) => !s.to) ? time : Math.max(...steps.map((s) => s.to));
-  const took = Number.isFinite(from) ? duration(to - from) : "";
+  const elapsed = Number.isFinite(from) ? duration(to - from) : "";
   if (steps.length === 1) {
-    return { state, text: [steps[0].items && times(steps), took].filter(Boolean).join(" · ") };
+    return {
+      state,
+      text: [steps[0].items && callCountText(steps), elapsed].filter(Boolean).join(" · "),
+    };
   }
   return {
     state,
-    took,
+    elapsed,
     text: `× ${callsOf(steps).toLocaleString("en")}${state === "completed" ? "" : ` · ${counts[state].toLocaleString("en")} ${state}`}`,
   };
 }
@@ -61,10 +68,16 @@ function note({ steps }, time) {
 const HEIGHT = 46;
 const widthOf = (name) => Math.min(280, Math.max(162, 86 + 7.5 * name.length));
 
-/** Places the boxes. The library is loaded with the first graph. */
-function place({ Graph: Layout, layout }, { boxes, edges }, down) {
+/** Positions the boxes with dagre, which is loaded on first use. */
+function layOut({ Graph: Layout, layout }, { boxes, edges }, vertical) {
   const graph = new Layout()
-    .setGraph({ rankdir: down ? "TB" : "LR", nodesep: 18, ranksep: 36, marginx: 20, marginy: 20 })
+    .setGraph({
+      rankdir: vertical ? "TB" : "LR",
+      nodesep: 18,
+      ranksep: 36,
+      marginx: 20,
+      marginy: 20,
+    })
     .setDefaultEdgeLabel(() => ({}));
   for (const { key, name } of boxes.values()) {
     graph.setNode(key, { width: widthOf(name), height: HEIGHT });
@@ -74,8 +87,8 @@ function place({ Graph: Layout, layout }, { boxes, edges }, down) {
   return graph;
 }
 
-/** A smooth line through points. */
-function line([first, ...rest]) {
+/** Returns a smooth SVG path through the points. */
+function smoothPath([first, ...rest]) {
   const middle = (a, b) => `${(a.x + b.x) / 2} ${(a.y + b.y) / 2}`;
   const last = rest.at(-1);
   return `M${first.x} ${first.y}${rest
@@ -87,25 +100,31 @@ function line([first, ...rest]) {
     .join("")}${rest.length === 1 ? `L${last.x} ${last.y}` : ""}`;
 }
 
-/** version changes with the model. select(item) is told which box a person chooses: it has steps, as a folded row of the timeline. */
+/**
+ * version changes with the model. select(item) receives the clicked box, which has steps like a
+ * group in the timeline.
+ */
 export function Graph({ model, version, tabs, selected, select }) {
   const area = useRef(null);
   const [dagre, setDagre] = useState(null);
-  const [down, setDown] = useState(false);
+  const [vertical, setVertical] = useState(false);
   useEffect(() => {
     import("../vendor/dagre.js").then(setDagre, () => {});
-    setDown(area.current.clientWidth < 560);
+    setVertical(area.current.clientWidth < 560);
   }, []);
   const graph = useMemo(() => graphOf(model.steps), [model, version]);
-  const shape = [...graph.boxes.keys(), ...graph.edges.map((e) => `${e.from} ${e.to}`), down].join(
-    "\n",
-  );
-  const placed = useMemo(() => dagre && place(dagre, graph, down), [dagre, shape]);
-  const { width, height } = placed?.graph() ?? {};
-  const root = placed?.node([...graph.boxes.keys()][0]);
+  const shape = [
+    ...graph.boxes.keys(),
+    ...graph.edges.map((e) => `${e.from} ${e.to}`),
+    vertical,
+  ].join("\n");
+  const positions = useMemo(() => dagre && layOut(dagre, graph, vertical), [dagre, shape]);
+  const { width, height } = positions?.graph() ?? {};
+  const root = positions?.node([...graph.boxes.keys()][0]);
+  // Center a wide graph on the workflow.
   useEffect(() => {
     if (root) area.current.scrollLeft = root.x - area.current.clientWidth / 2;
-  }, [placed]); // a wide one begins at the workflow
+  }, [positions]);
   const time = model.end(now.value);
   return html`
     <div class="timeline">
@@ -115,7 +134,7 @@ export function Graph({ model, version, tabs, selected, select }) {
       </div>
       <div class="graph" ref=${area}>
         ${
-          placed &&
+          positions &&
           html`
             <div style=${{ width: `${width}px`, height: `${height}px` }}>
               <svg width=${width} height=${height} aria-hidden="true">
@@ -137,7 +156,7 @@ export function Graph({ model, version, tabs, selected, select }) {
                     <path
                       key=${`${e.from} ${e.to}`}
                       class=${e.calls ? "calls" : ""}
-                      d=${line(placed.edge(e.from, e.to).points)}
+                      d=${smoothPath(positions.edge(e.from, e.to).points)}
                       marker-end="url(#arrow)"
                     />
                   `,
@@ -148,9 +167,9 @@ export function Graph({ model, version, tabs, selected, select }) {
                   <${Box}
                     key=${box.key}
                     box=${box}
-                    at=${placed.node(box.key)}
+                    at=${positions.node(box.key)}
                     time=${time}
-                    chosen=${box.steps.includes(selected?.steps?.[0] ?? selected)}
+                    selected=${box.steps.includes(selected?.steps?.[0] ?? selected)}
                     select=${select}
                   />
                 `,
@@ -158,18 +177,18 @@ export function Graph({ model, version, tabs, selected, select }) {
             </div>
           `
         }
-        ${!placed && html`<p class="quiet page">Loading…</p>`}
+        ${!positions && html`<p class="quiet page">Loading…</p>`}
       </div>
     </div>
   `;
 }
 
-function Box({ box, at, time, chosen, select }) {
-  const { state, took, text } = note(box, time);
+function Box({ box, at, time, selected, select }) {
+  const { state, elapsed, text } = summarize(box, time);
   return html`
     <button
       class="box"
-      aria-pressed=${chosen}
+      aria-pressed=${selected}
       title=${box.name}
       onClick=${() => select(box)}
       style=${{
@@ -181,7 +200,7 @@ function Box({ box, at, time, chosen, select }) {
     >
       <i class=${`state ${state}`} title=${state}></i>
       <b>${box.name}</b>
-      <small>${took}</small>
+      <small>${elapsed}</small>
       <span>${text}</span>
     </button>
   `;

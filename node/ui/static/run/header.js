@@ -1,49 +1,49 @@
-// What stands above a run: its workflow, how it stands, who and what it was started with, and what can be done with it.
+// The header of a run: its workflow, status, initiator, arguments and actions.
 
-import { insist, post, sentence } from "../api.js";
+import { errorMessage, post, postIdempotent } from "../api.js";
 import { now } from "../connection.js";
-import { withFact } from "../filter.js";
-import { later } from "../toasts.js";
-import { useLack } from "../permissions.js";
+import { withTerm } from "../filter.js";
+import { count, dueTime, duration, timestamp } from "../format.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
-import { clock, count, due, duration } from "../format.js";
+import { undoable } from "../toasts.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
-import { mayForget } from "./confirm-rerun.js";
+import { confirmRerun } from "./confirm-rerun.js";
 import { repairText } from "./repair.js";
 
-const WORDS = {
+const STATE_LABELS = {
   completed: "Completed in",
   failed: "Failed after",
-  abandoned: "Given up after",
+  abandoned: "Abandoned after",
   cancelled: "Cancelled after",
   running: "Running for",
 };
 
-/** How the run stands, in a few words: how long it has worked, and apart from that how long it has waited. */
-function Standing({ model }) {
+/** A run's status, with its working time and waiting time shown separately. */
+function Status({ model }) {
   const step = model.root;
   const waited = step.waitedMs ?? 0;
-  const took = (step.to || now.value) - model.from - waited;
+  const elapsed = (step.to || now.value) - model.from - waited;
   const text =
     step.state === "waiting"
       ? html`<b>Waiting for an answer</b>`
       : step.last.startsAt
         ? html`
-          <b>Starts</b> ${due(step.last.startsAt)}, in${" "}
+          <b>Starts</b> ${dueTime(step.last.startsAt)}, in${" "}
           ${duration(Math.max(0, step.last.startsAt - now.value))}
         `
         : step.state === "queued"
           ? html`<b>Queued for</b> ${duration(now.value - step.last.createdAt)}`
-          : step.state === "running" && !model.summary.moves
-            ? html`<b>Waiting for</b> ${duration(now.value - model.movedAt)}`
-            : html`<b>${WORDS[step.state] ?? step.state}</b> ${duration(took)}`;
+          : step.state === "running" && !model.summary.active
+            ? html`<b>Waiting for</b> ${duration(now.value - model.lastActivityAt)}`
+            : html`<b>${STATE_LABELS[step.state] ?? step.state}</b> ${duration(elapsed)}`;
   return html`
     <span>${text}</span>
     ${
       waited >= 1000 &&
       html`
-        <span title="Queued, or until its time came or a person answered">
+        <span title="Time spent queued, or waiting for its start time or an answer">
           waited ${duration(waited)}
         </span>
       `
@@ -51,15 +51,15 @@ function Standing({ model }) {
   `;
 }
 
-const runsWith = (code) => href("runs", [], { q: withFact("", "version", code) });
+const runsWith = (code) => href("runs", [], { q: withTerm("", "version", code) });
 
-/** The code that the workflow has run with: the version of a deployment, or the beginning of a digest of its files. */
+/** The code that the workflow ran: a deployment version, or a short digest of its files. */
 function Code({ root }) {
   const last = root && Object.entries(root.executions).sort(([a], [b]) => b - a)[0][1];
   if (last?.deployment) {
     return html`
       <span
-        title=${`Deployed ${clock(last.deployment.at)}${last.deployment.by ? ` by ${last.deployment.by}` : ""}`}
+        title=${`Deployed ${timestamp(last.deployment.at)}${last.deployment.by ? ` by ${last.deployment.by}` : ""}`}
       >
         <a href=${runsWith(`${last.deployment.name}@${last.deployment.version}`)}>
           ${last.deployment.name} version ${last.deployment.version}
@@ -70,20 +70,20 @@ function Code({ root }) {
   return (
     last?.files &&
     html`
-      <span title="A digest of the files of the module: runs with the same one ran the same code">
+      <span title="A digest of the module's files. Runs with the same digest ran the same code">
         <a href=${runsWith(last.files.slice(0, 7))}>code ${last.files.slice(0, 7)}</a>
       </span>
     `
   );
 }
 
-export function Head({ workspace, run, model, version, root, failures }) {
+export function Header({ workspace, run, model, version, root, onToggleFailures }) {
   const step = model.root;
   const { counts, nodes, retried, repaired, warnings } = model.summary;
-  const given = root?.arguments
+  const argumentsText = root?.arguments
     .map((v) => (v.type === "blob" ? "…" : pretty(v.data, v.references).replace(/\s+/g, " ")))
     .join(", ");
-  const { parent, createdAt, createdBy, schedule, labels, priority } = model.facts;
+  const { parent, createdAt, createdBy, schedule, labels, priority } = model.metadata;
   return html`
     <header>
       <p class="crumb">
@@ -100,17 +100,17 @@ export function Head({ workspace, run, model, version, root, failures }) {
       <h1>
         <i class=${`state ${step.state}`}></i>
         <b>${step.name}</b>
-        ${root && html`<span class="given" title=${given}>(${given})</span>`}
+        ${root && html`<span class="given" title=${argumentsText}>(${argumentsText})</span>`}
         <code>${run}</code>
       </h1>
       <p class="facts">
-        <${Standing} model=${model} version=${version} />
+        <${Status} model=${model} version=${version} />
         <span>
-          started ${clock(createdAt)}
+          started ${timestamp(createdAt)}
           ${(createdBy?.name ?? schedule) && ` by ${createdBy?.name ?? `schedule ${schedule}`}`}
           ${
             step.rerunAt &&
-            `, again ${clock(step.rerunAt)}${step.rerunBy ? ` by ${step.rerunBy}` : ""}`
+            `, rerun ${timestamp(step.rerunAt)}${step.rerunBy ? ` by ${step.rerunBy}` : ""}`
           }
         </span>
         <span>${model.complete ? count(model.steps.size, "step") : "loading steps…"}</span>
@@ -126,7 +126,7 @@ export function Head({ workspace, run, model, version, root, failures }) {
         ${
           priority !== undefined &&
           html`
-            <span title="From 0 to 9. Runs with a higher one start first; the normal one is 5">
+            <span title="From 0 to 9. Runs with a higher priority start first; the default is 5">
               priority ${priority}
             </span>
           `
@@ -135,20 +135,20 @@ export function Head({ workspace, run, model, version, root, failures }) {
           .map((pair) => pair.join("="))
           .map(
             (label) => html`
-              <a key=${label} href=${href("runs", [], { q: withFact("", "label", label) })}>
+              <a key=${label} href=${href("runs", [], { q: withTerm("", "label", label) })}>
                 ${label}
               </a>
             `,
           )}
         ${
-          (counts.failed > 0 || model.failures) &&
+          (counts.failed > 0 || model.onlyFailures) &&
           model.steps.size > 1 &&
           html`
             <button
               class="link bad"
-              aria-pressed=${model.failures}
-              title="Shows the steps that have failed, or all"
-              onClick=${failures}
+              aria-pressed=${model.onlyFailures}
+              title="Switch between failed steps and all steps"
+              onClick=${onToggleFailures}
             >
               ${
                 counts.failed > 0
@@ -192,53 +192,57 @@ export function Head({ workspace, run, model, version, root, failures }) {
 function Actions({ workspace, run, model }) {
   const [problem, setProblem] = useState("");
   const [busy, setBusy] = useState(false);
-  const lack = useLack("submit");
+  const denied = useDeniedReason("submit");
   const step = model.root;
-  const act = (ask) => async () => {
+  const act = (action) => async () => {
     setBusy(true);
     setProblem("");
-    await ask().catch((error) => setProblem(sentence(error)));
+    await action().catch((error) => setProblem(errorMessage(error)));
     setBusy(false);
   };
   const cancel = act(() =>
-    later(`Cancels ${step.name}`, () =>
+    undoable(`Canceling ${step.name}`, () =>
       post("/api/cancel_execution", {
         workspaceId: workspace,
         executionId: `${run}:1:${step.last.number}`,
       }),
     ),
   );
-  const resumes = model.facts.resumes && step.state !== "completed";
+  const resumes = model.metadata.resumes && step.state !== "completed";
   const retry = act(async () => {
-    const twice = resumes ? 0 : (model.summary.counts.completed ?? 0);
+    const repeated = resumes ? 0 : (model.summary.counts.completed ?? 0);
     if (
-      twice > 0 &&
+      repeated > 0 &&
       !confirm(
-        `The workflow begins anew, so ${count(twice, "step")} that succeeded will run once more. Go on?`,
+        `The workflow restarts from the beginning, ` +
+          `so ${count(repeated, "step")} that succeeded will run again. Continue?`,
       )
     ) {
       return;
     }
-    if (!(await mayForget(workspace, run, 1))) return;
-    await insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:1` });
+    if (!(await confirmRerun(workspace, run, 1))) return;
+    await postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:1` });
   });
-  const off = busy || lack !== "";
+  const disabled = busy || denied !== "";
   return html`
     <div class="actions">
-      ${!step.over && html`<button disabled=${off} title=${lack} onClick=${cancel}>Cancel</button>`}
       ${
-        step.over &&
+        !step.finished &&
+        html`<button disabled=${disabled} title=${denied} onClick=${cancel}>Cancel</button>`
+      }
+      ${
+        step.finished &&
         step.state !== "completed" &&
         html`
           <button
             class="primary"
-            disabled=${off}
+            disabled=${disabled}
             onClick=${retry}
             title=${
-              lack ||
+              denied ||
               (resumes
-                ? "Keeps the results of the steps that have succeeded"
-                : "Runs all steps again. Workflows with durable=True or memo=True go on from the failure")
+                ? "Keeps the results of the steps that succeeded"
+                : "Runs all steps again. Workflows with durable=True or memo=True resume from the failure")
             }
           >
             ${resumes ? "Retry from failure" : "Retry"}
@@ -248,13 +252,13 @@ function Actions({ workspace, run, model }) {
       <a
         class="button"
         href=${href("compare", [run])}
-        title="Side by side with the last run of the workflow that went well"
+        title="Compare with the workflow's last successful run"
       >
         Compare
       </a>
       ${
-        lack
-          ? html`<button disabled title=${lack}>Run again…</button>`
+        denied
+          ? html`<button disabled title=${denied}>Run again…</button>`
           : html`
             <a class="button" href=${href("workflows", [step.module, step.name], { like: run })}>
               Run again…

@@ -1,48 +1,53 @@
-// What is known of the selected step: its attempts, arguments and outcome.
+// Details of the selected step: its attempts, arguments and outcome.
 
-import { insist, sentence } from "../api.js";
+import { errorMessage, postIdempotent } from "../api.js";
 import { now } from "../connection.js";
 import { Copyable } from "../copy.js";
+import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
-import { useLack } from "../permissions.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
-import { clock, count, duration } from "../format.js";
 import { html, useState } from "../view.js";
-import { stands } from "./causes.js";
+import { isUnresolved } from "./causes.js";
+import { confirmRerun } from "./confirm-rerun.js";
 import { outcome, useDetails } from "./details.js";
-import { mayForget } from "./confirm-rerun.js";
-import { times } from "./model.js";
+import { callCountText } from "./model.js";
 import { Repair, repairText } from "./repair.js";
-import { usedText } from "./usage.js";
+import { usageText } from "./usage.js";
 import { Assets, Failure, Images, StreamLink, Value } from "./value.js";
 
-const LISTED = 20; // streams
+const MAX_STREAMS = 20;
 
-/** The step that stands for equal ones: the first that has failed, or else the slowest. */
+/** Returns the step that represents a group: the first that failed, or else the slowest. */
 function representative(item, time) {
   if (!item.steps) return item;
-  const took = (s) => (s.from ? (s.to || time) - s.from : 0);
-  return item.steps.find(stands) ?? item.steps.reduce((a, b) => (took(b) > took(a) ? b : a));
+  const elapsed = (s) => (s.from ? (s.to || time) - s.from : 0);
+  return (
+    item.steps.find(isUnresolved) ?? item.steps.reduce((a, b) => (elapsed(b) > elapsed(a) ? b : a))
+  );
 }
 
 export function Inspector({ workspace, run, path, model, item }) {
   const step = representative(item, now.peek());
   const { doc, problem } = useDetails(path, step);
-  const writes = Object.values(step.streams).some(
+  // Streams can stay open after the result.
+  const writing = Object.values(step.streams).some(
     (state) => state === "open" || state === "paused",
-  ); // perhaps after its result
-  const going = useLive(step.over && !writes ? "" : `${path}/${step.number}`, 3000).value;
-  const usual = model.usual?.[`${step.module}/${step.name}`];
-  const kind = !item.steps
+  );
+  const liveDoc = useLive(step.finished && !writing ? "" : `${path}/${step.number}`, 3000).value;
+  const typical = model.typical?.[`${step.module}/${step.name}`];
+  const prefix = !item.steps
     ? ""
     : step.state === "failed" || step.state === "abandoned"
-      ? "The first that failed: "
-      : "The slowest of them: ";
+      ? "First failure: "
+      : "Slowest: ";
   return html`
     <section class="inspector" aria-label="Selected step">
-      <h2>${item.name}${(item.steps || item.items) && ` ${times(item.steps ?? [item])}`}</h2>
+      <h2>
+        ${item.name}${(item.steps || item.items) && ` ${callCountText(item.steps ?? [item])}`}
+      </h2>
       <p class="quiet">
-        ${kind}${step.module} · step ${step.number}
+        ${prefix}${step.module} · step ${step.number}
         ${
           step.fromBatch &&
           ` · item ${step.fromBatch.index} of a map, first called in step ${step.fromBatch.batch}`
@@ -50,23 +55,23 @@ export function Inspector({ workspace, run, path, model, item }) {
       </p>
       <h3>Attempts</h3>
       ${
-        usual &&
-        html`<p class="quiet">usually ${duration(usual.medianMs)}, in the latest good runs</p>`
+        typical &&
+        html`<p class="quiet">usually ${duration(typical.medianMs)} in recent successful runs</p>`
       }
       ${step.attempts.slice(-20).map(
         (a) => html`
           <${Attempt}
             key=${a.number}
             attempt=${a}
-            used=${(going ?? doc)?.executions[a.number]?.used}
+            used=${(liveDoc ?? doc)?.executions[a.number]?.used}
           />
         `,
       )}
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${(going ?? doc) && html`<${Details} doc=${going ?? doc} />`}
+      ${(liveDoc ?? doc) && html`<${Details} doc=${liveDoc ?? doc} />`}
       ${
         step.replacedBy &&
-        html`<p class="quiet">A rerun has made this call again, as step ${step.replacedBy}.</p>`
+        html`<p class="quiet">A rerun repeated this call as step ${step.replacedBy}.</p>`
       }
       ${
         step.state === "failed" &&
@@ -77,12 +82,12 @@ export function Inspector({ workspace, run, path, model, item }) {
         `
       }
       ${
-        step.over &&
+        step.finished &&
         !step.replacedBy &&
-        html`<${Again} workspace=${workspace} run=${run} step=${step} />`
+        html`<${RerunStep} workspace=${workspace} run=${run} step=${step} />`
       }
       ${
-        (going ?? doc) &&
+        (liveDoc ?? doc) &&
         !step.replacedBy &&
         html`
           <${Repair}
@@ -90,7 +95,7 @@ export function Inspector({ workspace, run, path, model, item }) {
             workspace=${workspace}
             run=${run}
             step=${step}
-            doc=${going ?? doc}
+            doc=${liveDoc ?? doc}
           />
         `
       }
@@ -99,15 +104,15 @@ export function Inspector({ workspace, run, path, model, item }) {
 }
 
 function Attempt({ attempt: a, used }) {
-  const took = a.assignedAt
+  const elapsed = a.assignedAt
     ? duration((a.completedAt ?? now.value) - a.assignedAt)
-    : `${a.repair?.handedIn ? "" : "since "}${clock(a.createdAt)}`;
+    : `${a.repair?.handedIn ? "" : "since "}${timestamp(a.createdAt)}`;
   return html`
     <p class="attempt">
       <i class=${`state ${a.status}`} title=${a.status}></i>
       <b>#${a.number}</b>${" "}
       <span>
-        ${took}${a.node && ` on ${a.node}`}${a.by && !a.repair && `, run again by ${a.by}`}
+        ${elapsed}${a.node && ` on ${a.node}`}${a.by && !a.repair && `, run again by ${a.by}`}
       </span>
       <span class=${a.status === "failed" ? "bad" : ""}>
         ${
@@ -123,11 +128,11 @@ function Attempt({ attempt: a, used }) {
       </span>
       ${
         a.silentSince &&
-        html`<span class="wait">out of contact since ${clock(a.silentSince)}</span>`
+        html`<span class="wait">out of contact since ${timestamp(a.silentSince)}</span>`
       }
     </p>
     ${a.repair && html`<p class="wait">${repairText(a)}</p>`}
-    ${used && html`<p class="used-by quiet">${usedText(used)}</p>`}
+    ${used && html`<p class="used-by quiet">${usageText(used)}</p>`}
   `;
 }
 
@@ -142,17 +147,17 @@ function Details({ doc }) {
           .findLast((r) => r?.type === "error");
   const called = last.result?.execution;
   const written = Object.entries(doc.streams ?? {});
-  const read = last.result
+  const consumed = last.result
     ? []
     : Object.values(last.dependencies).filter((d) => d.type === "stream");
-  const kept = Object.entries(doc.checkpoints ?? {});
+  const checkpoints = Object.entries(doc.checkpoints ?? {});
   return html`
     ${result?.type === "error" && html`<h3>Error</h3><${Failure} error=${result.error} />`}
     ${
       called &&
       html`
         <h3>
-          ${{ cached: "Taken from the cache", spawned: "Runs as", deferred: "Continued by" }[last.result.type]}
+          ${{ cached: "Cached result", spawned: "Runs as", deferred: "Continued by" }[last.result.type]}
         </h3>
         <p>
           <a href=${href("run", [called.executionId.split(":")[0]])}>
@@ -178,28 +183,33 @@ function Details({ doc }) {
       written.length > 0 &&
       html`
         <h3>Streams</h3>
-        ${written.slice(0, LISTED).map(
+        ${written.slice(0, MAX_STREAMS).map(
           ([id, s]) => html`
             <${StreamLink} key=${id} id=${id}>
               <span class="quiet"> ${count(s.length, "item")}, ${s.state}</span>
             <//>
           `,
         )}
-        ${written.length > LISTED && html`<p class="quiet">and ${written.length - LISTED} more</p>`}
+        ${
+          written.length > MAX_STREAMS &&
+          html`<p class="quiet">and ${written.length - MAX_STREAMS} more</p>`
+        }
       `
     }
     ${
-      read.length > 0 &&
+      consumed.length > 0 &&
       html`
         <h3>Reads</h3>
-        ${read.map((d) => html`<${StreamLink} key=${d.streamId} id=${d.streamId} />`)}
+        ${consumed.map((d) => html`<${StreamLink} key=${d.streamId} id=${d.streamId} />`)}
       `
     }
     ${
-      kept.length > 0 &&
+      checkpoints.length > 0 &&
       html`
         <h3>Checkpoints</h3>
-        ${kept.map(([name, value]) => html`<p key=${name}>${name}</p><${Value} value=${value} />`)}
+        ${checkpoints.map(
+          ([name, value]) => html`<p key=${name}>${name}</p><${Value} value=${value} />`,
+        )}
       `
     }
     ${
@@ -211,32 +221,36 @@ function Details({ doc }) {
   `;
 }
 
-function Again({ workspace, run, step }) {
-  const [said, setSaid] = useState("");
-  const lack = useLack("submit");
+function RerunStep({ workspace, run, step }) {
+  const [problem, setProblem] = useState("");
+  const denied = useDeniedReason("submit");
   const mixed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
-  const agreed = () =>
+  const confirmed = () =>
     !mixed ||
     confirm(
-      "This runs all items of the batch again, including those that have succeeded. To run only a failed item, select its own step. Continue?",
+      "This runs all items of the batch again, including those that have succeeded. " +
+        "To run only a failed item, select its own step. Continue?",
     );
   const start = async () =>
-    agreed() &&
-    (await mayForget(workspace, run, step.number)) &&
-    insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:${step.number}` }).then(
-      () => setSaid(""),
-      (error) => setSaid(sentence(error)),
+    confirmed() &&
+    (await confirmRerun(workspace, run, step.number)) &&
+    postIdempotent("/api/rerun_step", {
+      workspaceId: workspace,
+      stepId: `${run}:${step.number}`,
+    }).then(
+      () => setProblem(""),
+      (error) => setProblem(errorMessage(error)),
     );
   return html`
     <p class="again">
       <button
         onClick=${start}
-        disabled=${lack !== ""}
-        title=${lack || "Runs only this step once more; steps that have used its result keep it"}
+        disabled=${denied !== ""}
+        title=${denied || "Reruns only this step; steps that used its result keep the old one"}
       >
         Run this step again
       </button>
     </p>
-    ${said && html`<p class="problem" role="alert">${said}</p>`}
+    ${problem && html`<p class="problem" role="alert">${problem}</p>`}
   `;
 }

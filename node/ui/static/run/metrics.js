@@ -1,33 +1,37 @@
-// What the steps of a run record while they work: a chart for each metric or group of metrics, and a bar for progress.
+// The metrics that a run's steps record: a chart for each metric or metric group, and progress
+// bars.
 
-import { follow, get, read } from "../api.js";
+import { get, getText, subscribe } from "../api.js";
 import { now } from "../connection.js";
 import { count } from "../format.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 
-const DRAWN = 50; // lines of one chart
-const LISTED = 8; // progress bars
-const LATE = 5000; // ms after the end of a run in which its last points arrive
-const AGAIN = 3000; // ms until what could not be read is tried again
+const MAX_LINES = 50; // per chart
+const MAX_PROGRESS_BARS = 8;
+const GRACE_PERIOD = 5000; // ms after a run ends during which points may still arrive
+const RETRY_DELAY = 3000; // ms
 
-/** The recorded points of a run: a line for each metric of each execution. */
+/** A run's recorded points, with a line for each metric of each execution. */
 export class Points {
   lines = new Map(); // by execution and key: { step, attempt, key, x, y }
-  whole = false; // whether all of a run that is over are there
-  definitions = new Map(); // by target and key; null until it is read
+  complete = false; // whether all points of a finished run are loaded
+  definitions = new Map(); // by target and key; null until loaded
 
-  /** define(step, attempt, key) reads how a metric is drawn, name(step) gives the name of a step's target. */
-  constructor(define, name) {
-    Object.assign(this, { define, name });
+  /**
+   * loadDefinition(step, attempt, key) fetches a metric's display options. name(step) returns the
+   * name of a step's target.
+   */
+  constructor(loadDefinition, name) {
+    Object.assign(this, { loadDefinition, name });
   }
 
   clear() {
     this.lines.clear();
   }
 
-  /** Takes points, and gives promises for the definitions that are read because of them. */
+  /** Adds points, and returns promises for the definitions that this starts loading. */
   add(points) {
-    const reading = [];
+    const pending = [];
     for (const { executionId, key, value, at } of points) {
       const id = `${executionId} ${key}`;
       let line = this.lines.get(id);
@@ -37,22 +41,23 @@ export class Points {
         const kind = `${this.name(step)} ${key}`;
         if (!this.definitions.has(kind)) {
           this.definitions.set(kind, null);
-          reading.push(
-            this.define(step, attempt, key)
+          pending.push(
+            this.loadDefinition(step, attempt, key)
               .catch(() => null)
               .then((found) => this.definitions.set(kind, found ?? {})),
           );
         }
       }
-      let i = line.x.length; // nearly always in order, but copies of other nodes may arrive late
+      // Points are almost always in order, but replicas from other nodes may arrive late.
+      let i = line.x.length;
       while (i > 0 && line.x[i - 1] > at) i--;
       line.x.splice(i, 0, at);
       line.y.splice(i, 0, value);
     }
-    return reading;
+    return pending;
   }
 
-  /** The charts, { title, lines }, and what is under way, { line, share }. */
+  /** Returns the charts, { title, lines }, and the progress bars, { line, name, done, all }. */
   charts() {
     const charts = new Map();
     const bars = [];
@@ -72,28 +77,33 @@ export class Points {
   }
 }
 
-/** Whether nothing new of a run can arrive any more, so that there is nothing to follow. Only a component that waits for that reads the time. */
-function ended(model) {
+/**
+ * Returns whether no more points can arrive for a run. Subscribes to the clock only during the
+ * grace period.
+ */
+function isSettled(model) {
   if (!model.complete || model.summary.open) return false;
-  const since = model.summary.end + LATE;
-  return now.peek() > since || now.value > since;
+  const deadline = model.summary.end + GRACE_PERIOD;
+  return now.peek() > deadline || now.value > deadline;
 }
 
-/** All points that a run has recorded. */
-async function recorded(run) {
+/** Fetches all points that a run has recorded. */
+async function fetchPoints(run) {
   const all = [];
   for (let cursor = ""; cursor !== null;) {
-    const page = JSON.parse(await read(`/metrics?${new URLSearchParams({ run, after: cursor })}`));
+    const page = JSON.parse(
+      await getText(`/metrics?${new URLSearchParams({ run, after: cursor })}`),
+    );
     all.push(...page.metrics);
     cursor = page.cursor;
   }
   return all;
 }
 
-/** The points of a run, which arrive while a component shows them. */
+/** Returns a run's points, and keeps them up to date while the component is mounted. */
 export function usePoints(run, path, model) {
   const [, redraw] = useState(0);
-  const over = ended(model);
+  const finished = isSettled(model);
   const points = useMemo(
     () =>
       new Points(
@@ -105,77 +115,77 @@ export function usePoints(run, path, model) {
   );
   useEffect(() => {
     let timer = 0;
-    const soon = () => {
+    const scheduleDraw = () => {
       timer ||= setTimeout(() => {
         timer = 0;
         redraw((n) => n + 1);
       }, 250);
     };
-    const take = (some) => {
-      points.add(some).forEach((reading) => reading.then(soon));
-      soon();
+    const addPoints = (batch) => {
+      points.add(batch).forEach((pending) => pending.then(scheduleDraw));
+      scheduleDraw();
     };
-    let left = false;
-    const once = () => {
+    let canceled = false;
+    const loadAll = () => {
       timer = 0;
-      recorded(run).then(
+      fetchPoints(run).then(
         (all) => {
-          if (left) return;
+          if (canceled) return;
           points.clear();
-          points.whole = true;
-          take(all);
+          points.complete = true;
+          addPoints(all);
         },
         () => {
-          if (!left) timer = setTimeout(once, AGAIN);
+          if (!canceled) timer = setTimeout(loadAll, RETRY_DELAY);
         },
       );
     };
-    if (over) once();
-    const stop = over
+    if (finished) loadAll();
+    const stop = finished
       ? () => {}
-      : follow(`/metrics?run=${encodeURIComponent(run)}`, {
-          read: JSON.parse,
-          opened: () => points.clear(), // a new connection begins with everything again
-          event: take,
+      : subscribe(`/metrics?run=${encodeURIComponent(run)}`, {
+          decode: JSON.parse,
+          onOpen: () => points.clear(), // a new connection replays all points
+          onEvent: addPoints,
         });
     return () => {
-      left = true;
+      canceled = true;
       stop();
       clearTimeout(timer);
     };
-  }, [run, points, over]);
+  }, [run, points, finished]);
   return points;
 }
 
 export function Metrics({ run, path, model, tabs }) {
   const points = usePoints(run, path, model);
   const { charts, bars } = points.charts();
-  const going = bars
-    .filter(({ line }) => !model.steps.get(line.step)?.over)
+  const inProgress = bars
+    .filter(({ line }) => !model.steps.get(line.step)?.finished)
     .sort((a, b) => a.line.step - b.line.step);
   return html`
     <div class="timeline">
       <div class="strip">${tabs}</div>
       <div class="metrics">
         ${
-          charts.length + going.length === 0 &&
+          charts.length + inProgress.length === 0 &&
           html`
             <p class="quiet">
               ${
                 (points.lines.size > 0 && bars.length < points.lines.size) ||
-                (ended(model) && !points.whole)
+                (isSettled(model) && !points.complete)
                   ? "Loading…"
-                  : "Nothing is recorded."
+                  : "No metrics recorded."
               }${" "}
               Steps record numbers with <code>Metric(NAME).record(NUMBER)</code>.
             </p>
           `
         }
         ${
-          going.length > 0 &&
+          inProgress.length > 0 &&
           html`
-            <section class="going">
-              ${going.slice(0, LISTED).map(
+            <section class="in-progress">
+              ${inProgress.slice(0, MAX_PROGRESS_BARS).map(
                 ({ line, name, done, all }) => html`
                   <p key=${line.id}>
                     <span>${name} <span class="quiet">step ${line.step}</span></span>
@@ -187,8 +197,12 @@ export function Metrics({ run, path, model, tabs }) {
                 `,
               )}
               ${
-                going.length > LISTED &&
-                html`<p class="quiet">and ${count(going.length - LISTED, "step")} more</p>`
+                inProgress.length > MAX_PROGRESS_BARS &&
+                html`
+                  <p class="quiet">
+                    and ${count(inProgress.length - MAX_PROGRESS_BARS, "step")} more
+                  </p>
+                `
               }
             </section>
           `
@@ -203,18 +217,22 @@ export function Charts({ charts }) {
   return charts.map((chart) => html`<${Chart} key=${chart.title} ...${chart} />`);
 }
 
-const STROKES = ["--accent", "--text", "--faint"]; // of the metrics of a group
-const colour = (name) => () => getComputedStyle(document.documentElement).getPropertyValue(name);
+const STROKES = ["--accent", "--text", "--faint"]; // for the metrics of a group
+const color = (name) => () => getComputedStyle(document.documentElement).getPropertyValue(name);
 
-/** What the library needs to know of the lines. Metrics that name the same scale share an axis; those without a name share the first. */
-function options(lines, width) {
+/**
+ * Returns the uPlot options for the lines. Metrics with the same scale share an axis, and those
+ * without a scale share the first.
+ */
+function plotOptions(lines, width) {
   const scales = [...new Set(lines.map((line) => line.definition.scale ?? "y"))];
   const keys = [...new Set(lines.map((line) => line.key))];
-  const of = (scale) => lines.find((line) => (line.definition.scale ?? "y") === scale).definition;
+  const definitionOf = (scale) =>
+    lines.find((line) => (line.definition.scale ?? "y") === scale).definition;
   const { groupLower, groupUpper, groupUnits } = lines[0].definition;
   const axis = {
-    stroke: colour("--quiet"),
-    grid: { stroke: colour("--line"), width: 1 },
+    stroke: color("--quiet"),
+    grid: { stroke: color("--line"), width: 1 },
     ticks: { show: false },
     font: "11px system-ui",
   };
@@ -225,11 +243,12 @@ function options(lines, width) {
       : [low - 1, low + 1];
   };
   return {
+    // Focus highlights the line under the cursor.
     width,
     height: 190,
     legend: { show: false },
     focus: { alpha: 0.25 },
-    cursor: { drag: { x: false, y: false }, focus: { prox: 30 } }, // the line under the mouse stands out
+    cursor: { drag: { x: false, y: false }, focus: { prox: 30 } },
     scales: {
       x: {
         time: false,
@@ -239,7 +258,10 @@ function options(lines, width) {
         },
       },
       ...Object.fromEntries(
-        scales.map((scale) => [scale, { range: range(of(scale).lower, of(scale).upper) }]),
+        scales.map((scale) => [
+          scale,
+          { range: range(definitionOf(scale).lower, definitionOf(scale).upper) },
+        ]),
       ),
     },
     axes: [
@@ -250,9 +272,10 @@ function options(lines, width) {
         side: i ? 1 : 3,
         size: 62,
         grid: { ...axis.grid, show: i === 0 },
-        values: (_, marks) =>
-          marks.map(
-            (n) => `${n.toLocaleString("en")}${of(scale).units ? ` ${of(scale).units}` : ""}`,
+        values: (_, ticks) =>
+          ticks.map(
+            (n) =>
+              `${n.toLocaleString("en")}${definitionOf(scale).units ? ` ${definitionOf(scale).units}` : ""}`,
           ),
       })),
     ],
@@ -262,7 +285,7 @@ function options(lines, width) {
         label: `${keys.length > 1 ? `${line.key}, ` : ""}step ${line.step}${line.attempt > 1 ? ` #${line.attempt}` : ""}`,
         scale: line.definition.scale ?? "y",
         width: 1.5,
-        stroke: colour(STROKES[keys.indexOf(line.key) % STROKES.length]),
+        stroke: color(STROKES[keys.indexOf(line.key) % STROKES.length]),
         points: { show: line.x.length === 1 },
         spanGaps: true,
       })),
@@ -270,24 +293,24 @@ function options(lines, width) {
   };
 }
 
-/** Hooks that tell what the mouse points at. */
-function pointing(tell) {
-  let at = null; // the line that stands out
-  const say = (plot) => {
+/** Returns uPlot hooks that report the point under the cursor. */
+function hoverHooks(onHover) {
+  let focused = null; // the highlighted line
+  const report = (plot) => {
     const { idx } = plot.cursor;
-    const value = at && plot.data[at][idx];
-    tell(
+    const value = focused && plot.data[focused][idx];
+    onHover(
       typeof value === "number"
-        ? `${plot.series[at].label}: ${value.toLocaleString("en", { maximumSignificantDigits: 5 })} at ${plot.data[0][idx].toLocaleString("en")}`
+        ? `${plot.series[focused].label}: ${value.toLocaleString("en", { maximumSignificantDigits: 5 })} at ${plot.data[0][idx].toLocaleString("en")}`
         : "",
     );
   };
   return {
-    setCursor: [say],
+    setCursor: [report],
     setSeries: [
       (plot, line) => {
-        at = line;
-        say(plot);
+        focused = line;
+        report(plot);
       },
     ],
   };
@@ -297,9 +320,9 @@ function Chart({ title, lines: all }) {
   const box = useRef(null);
   const plot = useRef(null);
   const [library, setLibrary] = useState(null);
-  const lines = all.slice(0, DRAWN);
+  const lines = all.slice(0, MAX_LINES);
   const keys = [...new Set(lines.map((line) => line.key))];
-  const [pointed, point] = useState("");
+  const [hovered, setHovered] = useState("");
   const shape = lines.map((line) => line.id).join();
   useEffect(() => {
     import("../vendor/uplot.js").then(setLibrary, () => {});
@@ -308,20 +331,20 @@ function Chart({ title, lines: all }) {
   useEffect(() => {
     if (!library) return undefined;
     plot.current = new library.default(
-      { ...options(lines, box.current.clientWidth), hooks: pointing(point) },
+      { ...plotOptions(lines, box.current.clientWidth), hooks: hoverHooks(setHovered) },
       data(),
       box.current,
     );
-    const sizes = new ResizeObserver(() =>
+    const resizeObserver = new ResizeObserver(() =>
       plot.current.setSize({ width: box.current.clientWidth, height: 190 }),
     );
-    sizes.observe(box.current);
+    resizeObserver.observe(box.current);
     const scheme = matchMedia("(prefers-color-scheme: dark)");
     const redraw = () => plot.current.redraw();
     scheme.addEventListener("change", redraw);
     return () => {
       scheme.removeEventListener("change", redraw);
-      sizes.disconnect();
+      resizeObserver.disconnect();
       plot.current.destroy();
       plot.current = null;
     };
@@ -330,9 +353,9 @@ function Chart({ title, lines: all }) {
   useEffect(() => {
     plot.current?.setData(data());
   }, [size]);
-  const about =
-    all.length > DRAWN
-      ? `the first ${DRAWN} of ${count(all.length, "line")}`
+  const caption =
+    all.length > MAX_LINES
+      ? `the first ${MAX_LINES} of ${count(all.length, "line")}`
       : all.length > keys.length
         ? count(all.length, "line")
         : "";
@@ -350,7 +373,7 @@ function Chart({ title, lines: all }) {
             `,
           )
         }
-        <span class="quiet">${pointed || about}</span>
+        <span class="quiet">${hovered || caption}</span>
       </h3>
       <div ref=${box}></div>
     </section>

@@ -1,25 +1,25 @@
-// A run as the page knows it: events change this one model, and a frame draws what is visible of it.
+// The client-side model of a run. Events update it, and each frame draws the visible part.
 
-import { bad, causeOf } from "./causes.js";
-import { Fold } from "./step-group.js";
+import { causeOf, isFailed } from "./causes.js";
+import { StepGroup } from "./step-group.js";
 
-const FOLDED = 4; // so many equal steps under one parent become one row
-const SLOW = 3; // times as long as usual
-const NOTICEABLE = 5000; // ms
-const SMALL = 40; // a run with at most so many steps begins unfolded
+const MIN_GROUP_SIZE = 4; // sibling steps of one task that become a single row
+const SLOW_FACTOR = 3; // relative to the typical duration
+const MIN_SLOWDOWN = 5000; // ms
+const MAX_EXPANDED_STEPS = 40; // runs up to this size start expanded
 
-/** One step; the fields hold what the timeline asks for all the time. */
+/** A step, with the fields that the timeline reads on every frame precomputed. */
 class Step {
   children = [];
-  groups = null; // of the children; null after a change
+  groups = null; // grouped children; null after a change
   constructor(number) {
     this.key = this.number = number;
   }
 
-  take({
+  update({
     module,
     target,
-    arguments: given,
+    arguments: argumentsText,
     parent,
     rerunAt,
     rerunBy,
@@ -34,8 +34,8 @@ class Step {
     Object.assign(this, {
       module,
       name: target,
-      given,
-      call: given ? `${target}(${given})` : target,
+      argumentsText,
+      call: argumentsText ? `${target}(${argumentsText})` : target,
       parent: parent ?? 0,
       rerunAt,
       rerunBy,
@@ -48,38 +48,43 @@ class Step {
       last,
       state: last.status,
     });
-    this.kind ??= `${module}/${target}`; // made once, as thousands of steps are grouped by it at each change
-    this.questions = this.over ? [] : attempts.flatMap((a) => a.questions ?? []);
+    // Computed once, because every change groups thousands of steps by it.
+    this.kind ??= `${module}/${target}`;
+    this.questions = this.finished ? [] : attempts.flatMap((a) => a.questions ?? []);
     if (this.questions.length > 0) this.state = "waiting";
     this.from = attempts.find((a) => a.assignedAt)?.assignedAt ?? 0;
-    this.to = last.completedAt ?? 0; // 0 while it goes on
-    this.failedItems = last.failedItems ?? 0; // of a batch, which is completed all the same
+    this.to = last.completedAt ?? 0; // 0 while running
+    // A batch with failed items still counts as completed.
+    this.failedItems = last.failedItems ?? 0;
     this.retried = attempts.some(
       (a) => a !== last && (a.status === "failed" || a.status === "abandoned"),
     );
   }
 
-  get over() {
+  get finished() {
     return Boolean(this.last.completedAt);
   }
 
-  /** Whether a node works on it now, and does not only wait for what it has called. */
-  get moves() {
+  /** Whether a node is executing the step, as opposed to waiting for its children. */
+  get active() {
     return (
       this.state === "running" &&
       !this.last.silentSince &&
       !this.last.reason &&
-      this.children.every((child) => child.over)
+      this.children.every((child) => child.finished)
     );
   }
 }
 
-/** How many calls the steps make: a batch of task.map() makes several, which include those that got a step afterwards. */
+/**
+ * Returns the number of calls that the steps make. A task.map() batch makes several, including
+ * items that later got their own step.
+ */
 export const callsOf = (steps) =>
   steps.reduce((sum, s) => sum + (s.items ?? (s.fromBatch ? 0 : 1)), 0) || steps.length;
 
-/** The same as text, with the number of steps if it is another one. */
-export function times(steps) {
+/** Formats the number of calls, with the number of steps if it differs. */
+export function callCountText(steps) {
   const text = `× ${callsOf(steps).toLocaleString("en")}`;
   return callsOf(steps) === steps.length || steps.length === 1
     ? text
@@ -87,28 +92,28 @@ export function times(steps) {
 }
 
 export class Model {
-  facts = null; // of the run: when it was created, by whom, ...
+  metadata = null; // the run's creation time, creator and so on
   steps = new Map(); // by number
-  usual = null; // how long its tasks usually take, by module/name
-  complete = false; // whether the first steps have all arrived
-  #choices = new Map(); // key of a row → whether a person has opened it
+  typical = null; // typical task durations, by module/name
+  complete = false; // whether the initial snapshot has fully arrived
+  #expanded = new Map(); // row key → whether the user expanded it
   #rows = null;
-  #failures = false;
+  #onlyFailures = false;
   #summary = null;
 
-  /** Takes an event. */
+  /** Applies an event. */
   merge(event) {
+    // A new connection starts with a full snapshot.
     if (event.run) {
-      // a new connection begins with everything again
-      this.facts = event.run;
+      this.metadata = event.run;
       this.complete = false;
     }
-    for (const [number, short] of Object.entries(event.steps)) {
+    for (const [number, summary] of Object.entries(event.steps)) {
       let step = this.steps.get(Number(number));
       const known = Boolean(step);
       if (!known) this.steps.set(Number(number), (step = new Step(Number(number))));
-      step.take(short);
-      const replaced = this.steps.get(short.replaces);
+      step.update(summary);
+      const replaced = this.steps.get(summary.replaces);
       if (replaced) replaced.replacedBy = step.number;
       const parent = this.steps.get(step.parent);
       if (!parent) continue;
@@ -123,13 +128,16 @@ export class Model {
     return this.steps.get(1);
   }
 
-  /** When the run was started, or last run again. */
+  /** When the run was started or last rerun. */
   get from() {
-    return this.root?.rerunAt ?? this.facts.createdAt;
+    return this.root?.rerunAt ?? this.metadata.createdAt;
   }
 
-  /** How long a row has taken: a step as long as its attempts, without the time between them. What began before the run was run again, and ended after it, counts from then. */
-  took(item, now) {
+  /**
+   * Returns a row's duration. For a step, this is the sum of its attempts, without the gaps between
+   * them. A row that spans a rerun counts from the rerun.
+   */
+  elapsed(item, now) {
     if (item.attempts && item !== this.root) {
       return item.attempts.reduce(
         (sum, a) => sum + (a.assignedAt ? (a.completedAt ?? now) - a.assignedAt : 0),
@@ -138,20 +146,27 @@ export class Model {
     }
     const to = item.to || now;
     const from = to > this.from ? Math.max(item.from, this.from) : item.from;
-    return to - from - (item.waitedMs ? Math.max(0, item.waitedMs - (from - this.from)) : 0); // the time before it began is no part of it
+    // Exclude waiting from before the row started.
+    return to - from - (item.waitedMs ? Math.max(0, item.waitedMs - (from - this.from)) : 0);
   }
 
-  /** How many times as long as usual a step takes that still goes on; 0 if that is not worth a word. */
+  /**
+   * Returns a running step's duration relative to its typical one, or 0 if it is not significantly
+   * slower.
+   */
   slowness(item, ms) {
-    const usual =
-      item.attempts && !item.to && this.usual?.[`${item.module}/${item.name}`]?.medianMs;
-    return usual && ms > SLOW * usual && ms - usual > NOTICEABLE ? ms / usual : 0;
+    const typical =
+      item.attempts && !item.to && this.typical?.[`${item.module}/${item.name}`]?.medianMs;
+    return typical && ms > SLOW_FACTOR * typical && ms - typical > MIN_SLOWDOWN ? ms / typical : 0;
   }
 
-  /** What is said of all steps together, worked out once after a change: counts by state, nodes, questions, the end, and whether something moves. */
+  /**
+   * Aggregates over all steps, computed once per change: counts by state, nodes, questions, the end
+   * time, and whether any step is active.
+   */
   get summary() {
     if (this.#summary) return this.#summary;
-    const found = {
+    const summary = {
       counts: {},
       retried: 0,
       nodes: new Set(),
@@ -160,28 +175,28 @@ export class Model {
       repaired: [],
       warnings: new Set(),
       open: false,
-      moves: false,
+      active: false,
       end: this.from + 1,
     };
     for (const s of this.steps.values()) {
-      found.counts[s.state] = (found.counts[s.state] ?? 0) + 1;
-      if (s.retried) found.retried++;
+      summary.counts[s.state] = (summary.counts[s.state] ?? 0) + 1;
+      if (s.retried) summary.retried++;
       for (const a of s.attempts) {
-        if (a.node) found.nodes.add(a.node);
-        if (a.answered) found.answered.push(...a.answered);
-        for (const text of a.warnings ?? []) found.warnings.add(text);
-        if (a.repair) found.repaired.push([s, a]);
+        if (a.node) summary.nodes.add(a.node);
+        if (a.answered) summary.answered.push(...a.answered);
+        for (const text of a.warnings ?? []) summary.warnings.add(text);
+        if (a.repair) summary.repaired.push([s, a]);
       }
-      found.moves ||= s.moves;
-      if (s.questions.length > 0) found.questions.push(...s.questions);
-      if (!s.to) found.open = true;
-      if (s.to > found.end) found.end = s.to;
+      summary.active ||= s.active;
+      if (s.questions.length > 0) summary.questions.push(...s.questions);
+      if (!s.to) summary.open = true;
+      if (s.to > summary.end) summary.end = s.to;
     }
-    return (this.#summary = found);
+    return (this.#summary = summary);
   }
 
-  /** When something has last begun or ended. */
-  get movedAt() {
+  /** When a step last started or ended. */
+  get lastActivityAt() {
     return [...this.steps.values()].reduce(
       (at, { last }) =>
         Math.max(at, last.silentSince ?? last.assignedAt ?? 0, last.completedAt ?? 0),
@@ -189,7 +204,7 @@ export class Model {
     );
   }
 
-  /** When the last thing known has happened; now while something goes on. */
+  /** Returns the time of the last known event, or now if the run is in progress. */
   end(now) {
     return this.summary.open ? Math.max(now, this.summary.end) : this.summary.end;
   }
@@ -201,80 +216,89 @@ export class Model {
       if (!byName.has(child.kind)) byName.set(child.kind, []);
       byName.get(child.kind).push(child);
     }
-    const before = new Map(step.folds?.map((f) => [f.key, f]));
-    step.folds = [];
+    const previous = new Map(step.stepGroups?.map((group) => [group.key, group]));
+    step.stepGroups = [];
     step.groups = [...byName.values()].flatMap((steps) => {
-      if (steps.length < FOLDED) return steps;
-      const fresh = new Fold(step, steps[0]);
-      const fold = before.get(fresh.key) ?? fresh; // the same object, so that a selection stays
-      fold.steps = steps;
-      fold.finish();
-      step.folds.push(fold);
-      return [fold];
+      if (steps.length < MIN_GROUP_SIZE) return steps;
+      const fresh = new StepGroup(step, steps[0]);
+      // Reuse the object to preserve the selection.
+      const group = previous.get(fresh.key) ?? fresh;
+      group.steps = steps;
+      group.update();
+      step.stepGroups.push(group);
+      return [group];
     });
     return step.groups;
   }
 
-  /** Whether only the steps are rows that have failed without a failure below them. */
-  get failures() {
-    return this.#failures;
+  /** Whether the rows are limited to failed steps without failed children. */
+  get onlyFailures() {
+    return this.#onlyFailures;
   }
-  set failures(only) {
-    this.#failures = only;
+  set onlyFailures(only) {
+    this.#onlyFailures = only;
     this.#rows = null;
   }
 
   #isOpen(item, depth) {
     return (
-      this.#choices.get(item.key) ?? (depth === 0 || (!item.steps && this.steps.size <= SMALL))
+      this.#expanded.get(item.key) ??
+      (depth === 0 || (!item.steps && this.steps.size <= MAX_EXPANDED_STEPS))
     );
   }
 
-  /** The visible rows: { item, depth, open }, where open is undefined if there is nothing to unfold. */
+  /**
+   * Returns the visible rows as { item, depth, open }. open is undefined for a row without
+   * children.
+   */
   rows() {
     if (this.#rows) return this.#rows;
-    if (this.#failures) {
+    if (this.#onlyFailures) {
       return (this.#rows = [...this.steps.values()]
-        .filter((s) => s.failedItems > 0 || (bad(s) && !s.children.some(bad)))
+        .filter((s) => s.failedItems > 0 || (isFailed(s) && !s.children.some(isFailed)))
         .map((item) => ({ item, depth: 0 })));
     }
     const rows = [];
-    const waiting = this.root ? [{ item: this.root, depth: 0 }] : [];
-    while (waiting.length > 0) {
-      // without recursion: calls may be nested deeply
-      const row = waiting.pop();
-      const below = row.item.steps ?? this.#groups(row.item);
-      if (below.length > 0) row.open = this.#isOpen(row.item, row.depth);
+    const stack = this.root ? [{ item: this.root, depth: 0 }] : [];
+    // Iterative, because calls can be deeply nested.
+    while (stack.length > 0) {
+      const row = stack.pop();
+      const children = row.item.steps ?? this.#groups(row.item);
+      if (children.length > 0) row.open = this.#isOpen(row.item, row.depth);
       rows.push(row);
       if (row.open) {
-        for (let i = below.length - 1; i >= 0; i--) {
-          waiting.push({ item: below[i], depth: row.depth + 1 });
+        for (let i = children.length - 1; i >= 0; i--) {
+          stack.push({ item: children[i], depth: row.depth + 1 });
         }
       }
     }
     return (this.#rows = rows);
   }
 
-  /** Opens or closes a row. */
-  fold(row, open) {
+  /** Expands or collapses a row. */
+  setOpen(row, open) {
     if (row.open === undefined || row.open === open) return;
-    this.#choices.set(row.item.key, open);
+    this.#expanded.set(row.item.key, open);
     this.#rows = null;
   }
 
-  /** Opens what is above a step, and gives the row in which it is seen. */
+  /** Expands a step's ancestors, and returns the item of the row that shows it. */
   reveal(step) {
-    for (let above = this.steps.get(step.parent); above; above = this.steps.get(above.parent)) {
-      this.#choices.set(above.key, true);
+    for (
+      let ancestor = this.steps.get(step.parent);
+      ancestor;
+      ancestor = this.steps.get(ancestor.parent)
+    ) {
+      this.#expanded.set(ancestor.key, true);
     }
     this.#rows = null;
     const row = () =>
       this.rows().find(({ item }) => item === step || item.steps?.includes(step))?.item;
-    if (!row()) this.failures = false;
+    if (!row()) this.onlyFailures = false;
     return row();
   }
 
-  /** Why the run has failed; null if it has not. */
+  /** The root cause of the run's failure, or null if it has not failed. */
   get cause() {
     this.summary.cause ??= { found: causeOf([...this.steps.values()], this.root) };
     return this.summary.cause.found;

@@ -1,22 +1,29 @@
-// The card at the top of a run: why it has failed, what it waits for, or what came out. Below it stands what people have answered.
+// The card at the top of a run: why it failed, what it is waiting for, or its result. Answered
+// questions are listed below it.
 
 import { now } from "../connection.js";
+import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
-import { clock, count, duration } from "../format.js";
 import { html } from "../view.js";
-import { Again } from "./rerun-steps.js";
 import { outcome } from "./details.js";
+import { RerunSteps } from "./rerun-steps.js";
 import { Items } from "./streams.js";
 import { Assets, Images, Value, errorText, shortFile } from "./value.js";
 
-/** root is the document of step 1, null until it is read. choose(step) selects a step in the timeline. */
-export function Answer(all) {
-  return [html`<${Main} ...${all} />`, html`<${Answered} all=${all.model.summary.answered} />`];
+/**
+ * root is the document of step 1, or null until loaded. onSelectStep(step) selects a step in the
+ * timeline.
+ */
+export function Outcome(props) {
+  return [
+    html`<${OutcomeCard} ...${props} />`,
+    html`<${Answered} answers=${props.model.summary.answered} />`,
+  ];
 }
 
-function Main({ workspace, run, model, root, choose }) {
+function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
   const questions = model.summary.questions;
   if (questions.length > 0) {
     return questions.slice(0, 3).map(
@@ -28,28 +35,37 @@ function Main({ workspace, run, model, root, choose }) {
     );
   }
   const step = model.root;
-  if (!step.over && model.complete && !model.summary.moves && !step.last.startsAt) {
-    return html`<${Stuck} workspace=${workspace} run=${run} model=${model} choose=${choose} />`;
+  if (!step.finished && model.complete && !model.summary.active && !step.last.startsAt) {
+    return html`
+      <${Stuck} workspace=${workspace} run=${run} model=${model} onSelectStep=${onSelectStep} />
+    `;
   }
   const cause = model.cause;
   if (cause) {
     return html`
-      <${Cause} workspace=${workspace} run=${run} ...${cause} model=${model} choose=${choose} />
+      <${Cause}
+        workspace=${workspace}
+        run=${run}
+        ...${cause}
+        model=${model}
+        onSelectStep=${onSelectStep}
+      />
     `;
   }
-  if (!step.over || !root) return null;
+  if (!step.finished || !root) return null;
   return html`<${Result} workspace=${workspace} last=${Object.values(root.executions).at(-1)} />`;
 }
 
-/** Why nothing goes on, as the node explains it. */
-function Stuck({ workspace, run, model, choose }) {
+/** Shows the node's explanation of why the run is not making progress. */
+function Stuck({ workspace, run, model, onSelectStep }) {
   const causes =
     useLive(
       `/api/why?${new URLSearchParams({ workspaceId: workspace, runId: run })}`,
       3000,
     ).value?.causes.filter((c) => c.kind !== "question") ?? [];
-  const rest = now.value - model.movedAt;
-  if (causes.length === 0 || rest < 2000) return null; // something begins, or has just begun
+  const idleMs = now.value - model.lastActivityAt;
+  // Work is about to start, or has just started.
+  if (causes.length === 0 || idleMs < 2000) return null;
   const step = model.steps.get(Number(causes[0].executionId?.split(":")[1]));
   return html`
     <div class="answer waiting">
@@ -58,7 +74,7 @@ function Stuck({ workspace, run, model, choose }) {
           ${
             model.root.state === "queued"
               ? "Cannot start yet"
-              : `Nothing has moved for ${duration(rest)}`
+              : `No progress for ${duration(idleMs)}`
           }
         </h2>
         ${causes.map(
@@ -69,7 +85,7 @@ function Stuck({ workspace, run, model, choose }) {
         ${
           step &&
           step.number > 1 &&
-          html`<button onClick=${() => choose(step)}>Show the step</button>`
+          html`<button onClick=${() => onSelectStep(step)}>Show the step</button>`
         }
         <a class="button" href=${href("nodes")}>Nodes</a>
       </span>
@@ -77,18 +93,18 @@ function Stuck({ workspace, run, model, choose }) {
   `;
 }
 
-const LISTED = 5; // answers
+const MAX_ANSWERS = 5;
 
-/** What people have answered: who, what and when. */
-function Answered({ all }) {
-  if (all.length === 0) return null;
-  const newest = [...all].sort((a, b) => b.endedAt - a.endedAt);
+/** Lists who answered which question, and when. */
+function Answered({ answers }) {
+  if (answers.length === 0) return null;
+  const newest = [...answers].sort((a, b) => b.endedAt - a.endedAt);
   return html`
     <div class="answered">
-      ${newest.slice(0, LISTED).map(
+      ${newest.slice(0, MAX_ANSWERS).map(
         (q) => html`
           <p key=${q.inputId}>
-            <time class="quiet">${clock(q.endedAt)}</time> ${q.endedBy || "somebody"}${" "}
+            <time class="quiet">${timestamp(q.endedAt)}</time> ${q.endedBy || "someone"}${" "}
             ${
               q.status === "dismissed"
                 ? "did not answer"
@@ -99,14 +115,14 @@ function Answered({ all }) {
         `,
       )}
       ${
-        all.length > LISTED &&
-        html`<p class="quiet">and ${count(all.length - LISTED, "earlier answer")}</p>`
+        answers.length > MAX_ANSWERS &&
+        html`<p class="quiet">and ${count(answers.length - MAX_ANSWERS, "earlier answer")}</p>`
       }
     </div>
   `;
 }
 
-function Cause({ workspace, run, step, like, same, all, model, choose }) {
+function Cause({ workspace, run, step, similar, similarCount, total, model, onSelectStep }) {
   const { error, reason, status } = step.last;
   const frame = error?.frame;
   const cancelled = status === "cancelled" && /^cancelled/.test(reason ?? "") ? reason : "";
@@ -119,16 +135,16 @@ function Cause({ workspace, run, step, like, same, all, model, choose }) {
         : `${step.name} has no result`;
   const others = step.number === 1 ? [...model.steps.values()].slice(1) : [];
   const inBatches = others.reduce((n, s) => n + s.failedItems, 0);
-  const mended = others.filter(
+  const recovered = others.filter(
     (s) => s.state === "completed" && s.attempts.length > 1 && s.last.createdAt > step.to,
   ).length;
   const where =
     inBatches > 0
-      ? `${count(inBatches, "item")} of a map failed within batches. The log names each of them.`
-      : mended > 0
+      ? `${count(inBatches, "item")} of a map failed within batches. The log lists each of them.`
+      : recovered > 0
         ? "Before steps were run again"
-        : same > 1
-          ? `The same error in ${same} of ${count(all, `${step.name} ${step.fromBatch ? "call" : "step"}`)}, first in ${step.call}`
+        : similarCount > 1
+          ? `The same error in ${similarCount} of ${count(total, `${step.name} ${step.fromBatch ? "call" : "step"}`)}, first in ${step.call}`
           : step.number === 1
             ? "In the workflow itself"
             : `In ${step.call}, step ${step.number}`;
@@ -139,16 +155,16 @@ function Cause({ workspace, run, step, like, same, all, model, choose }) {
         ${
           error
             ? html`<p class="quiet">${where}</p>`
-            : html`<p>${cancelled ? clock(step.to) : reason}</p>`
+            : html`<p>${cancelled ? timestamp(step.to) : reason}</p>`
         }
         ${
-          mended > 0 &&
+          recovered > 0 &&
           html`
             <p>
-              <span class="good">${count(mended, "step")} succeeded since.</span> The workflow had
-              ended by then, so the run stays
+              <span class="good">${count(recovered, "step")} succeeded since.</span> The workflow
+              had already ended, so the run stays
               failed.${
-                model.facts.resumes
+                model.metadata.resumes
                   ? " Retry from failure completes it."
                   : " Retry would run all of its steps again."
               }
@@ -165,8 +181,11 @@ function Cause({ workspace, run, step, like, same, all, model, choose }) {
         }
       </div>
       <span class="buttons">
-        ${same > 1 && html`<${Again} workspace=${workspace} run=${run} steps=${like} />`}
-        ${error && html`<button onClick=${() => choose(step)}>Show the step</button>`}
+        ${
+          similarCount > 1 &&
+          html`<${RerunSteps} workspace=${workspace} run=${run} steps=${similar} />`
+        }
+        ${error && html`<button onClick=${() => onSelectStep(step)}>Show the step</button>`}
       </span>
     </div>
   `;
@@ -178,20 +197,21 @@ function Result({ workspace, last }) {
   const files = Object.fromEntries(
     result.value.references.filter((r) => r.type === "asset").map((r) => [r.assetId, r.asset]),
   );
-  const nothing = result.value.type === "raw" && result.value.data === null;
-  const listed =
+  const isNone = result.value.type === "raw" && result.value.data === null;
+  // Listed below, with its files.
+  const isAsset =
     result.value.data?.type === "ref" &&
     result.value.references.length === 1 &&
-    result.value.references[0].type === "asset"; // below, with its files
+    result.value.references[0].type === "asset";
   const stream = result.value.data?.type === "stream" && result.value.data.id;
   return html`
     <div class="answer completed">
       <div>
-        <h2>${nothing ? "Completed without a result" : "Result"}</h2>
+        <h2>${isNone ? "Completed without a result" : "Result"}</h2>
         ${
           stream
             ? html`<${Items} workspace=${workspace} id=${stream} />`
-            : !nothing && !listed && html`<${Value} value=${result.value} wanted />`
+            : !isNone && !isAsset && html`<${Value} value=${result.value} eager />`
         }
         <${Assets} assets=${files} />
       </div>

@@ -1,15 +1,19 @@
-// Long lists with few elements: only what is visible has one, and a row keeps its element as long as it is visible.
+// List virtualization: only visible rows have elements, and a row keeps its element while it is
+// visible.
 
 export class Pool {
   #used = new Map(); // by key
   #free = [];
 
-  /** make gives a new element, which is put into box; fill writes a row into one. All rows are height pixels high. */
-  constructor(box, height, make, fill) {
-    Object.assign(this, { box, height, make, fill });
+  /**
+   * create returns a new element, which is added to container. fill renders a row into an element.
+   * Every row is height pixels tall.
+   */
+  constructor(container, height, create, fill) {
+    Object.assign(this, { container, height, create, fill });
   }
 
-  /** Shows the rows that a scroller shows of a list. key names a row. */
+  /** Renders the rows of list that are visible in scroller. key returns a row's key. */
   show(scroller, list, key) {
     const first = Math.max(0, Math.floor(scroller.scrollTop / this.height) - 2);
     const last = Math.min(
@@ -17,31 +21,31 @@ export class Pool {
       Math.ceil((scroller.scrollTop + scroller.clientHeight) / this.height) + 2,
     );
     const height = `${list.length * this.height}px`;
-    if (this.box.style.height !== height) this.box.style.height = height;
-    const before = this.#used;
+    if (this.container.style.height !== height) this.container.style.height = height;
+    const previous = this.#used;
     this.#used = new Map();
     for (let i = first; i < last; i++) {
       const name = key(list[i], i);
-      this.#used.set(name, before.get(name));
-      before.delete(name);
+      this.#used.set(name, previous.get(name));
+      previous.delete(name);
     }
-    for (const element of before.values()) {
+    for (const element of previous.values()) {
       element.hidden = true;
       this.#free.push(element);
     }
     let i = first;
     for (const [name, old] of this.#used) {
-      const element = old ?? this.#free.pop() ?? this.box.appendChild(this.make());
+      const element = old ?? this.#free.pop() ?? this.container.appendChild(this.create());
       this.#used.set(name, element);
       element.hidden = false;
-      put(element.style, "transform", `translateY(${i * this.height}px)`);
+      setIfChanged(element.style, "transform", `translateY(${i * this.height}px)`);
       this.fill(element, list[i], i++);
     }
     return { first, last };
   }
 }
 
-/** Sets a property only if it changes, as the browser does not look whether it does. */
-export function put(target, name, value) {
+/** Sets a property only if its value differs, because browsers do not skip redundant writes. */
+export function setIfChanged(target, name, value) {
   if (target[name] !== value) target[name] = value;
 }

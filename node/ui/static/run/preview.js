@@ -1,39 +1,43 @@
-// Previews of files that runs have kept. What is in a file cannot run: it is shown as an image, as text, or in a frame without scripts.
+// File previews. File contents can never execute: they are shown as an image, as text, or in a
+// sandboxed frame without scripts.
 
-import { Exact, get, parse, topic } from "../api.js";
-import { Markdown } from "../markdown.js";
+import { ExactNumber, get, parse, topic } from "../api.js";
 import { bytes } from "../format.js";
+import { Markdown } from "../markdown.js";
 import { html, useEffect, useState } from "../view.js";
 
 const IMAGE = /\.(png|jpe?g|gif|webp|avif|bmp|ico)$/i;
-const READ = 256 << 10; // how much of a file is read
-const ROWS = 200;
-const MOST_IMAGE = 20 << 20;
+const MAX_READ_BYTES = 256 << 10;
+const MAX_ROWS = 200;
+const MAX_IMAGE_BYTES = 20 << 20;
 
 export const isImage = (path) => IMAGE.test(path) || /\.svg$/i.test(path);
 
-/** The beginning of a file: { text, whole }; text is null if it is none. */
-async function beginning(path, url) {
+/** Fetches the start of a file as { text, complete }. text is null for binary files. */
+async function fetchHead(path, url) {
   const response = await fetch(url);
-  if (!response.ok) throw new Error(`the node answered with status ${response.status}`);
+  if (!response.ok) throw new Error(`the node responded with status ${response.status}`);
   const reader = response.body.getReader();
   const parts = [];
-  let whole = false;
-  for (let size = 0; size < READ && !whole;) {
+  let complete = false;
+  for (let size = 0; size < MAX_READ_BYTES && !complete;) {
     const { done, value } = await reader.read();
-    whole = done;
+    complete = done;
     if (value) parts.push(value);
     size += value?.length ?? 0;
   }
   reader.cancel();
-  return { text: decoded(path, await new Blob(parts).arrayBuffer(), whole), whole };
+  return { text: decodeText(path, await new Blob(parts).arrayBuffer(), complete), complete };
 }
 
-/** Bytes as text, null if they are none. Spreadsheets still write tables that are no UTF-8. */
-export function decoded(path, content, whole) {
+/**
+ * Decodes bytes as text, or returns null if they are binary. Spreadsheets still export files that
+ * are not UTF-8.
+ */
+export function decodeText(path, content, complete) {
   const decode = (encoding) => {
     try {
-      return new TextDecoder(encoding, { fatal: true }).decode(content, { stream: !whole });
+      return new TextDecoder(encoding, { fatal: true }).decode(content, { stream: !complete });
     } catch {
       return null;
     }
@@ -43,7 +47,7 @@ export function decoded(path, content, whole) {
   return text?.includes("\0") ? null : text;
 }
 
-/** What stands between the cells of a table: in many countries, spreadsheets write semicolons. */
+/** Returns a table's delimiter. In many locales, spreadsheets use semicolons. */
 export function separatorOf(path, text) {
   if (/\.tsv$/i.test(path)) return "\t";
   if (!/\.csv$/i.test(path)) return "";
@@ -51,18 +55,18 @@ export function separatorOf(path, text) {
   return head.split(";").length > head.split(",").length ? ";" : ",";
 }
 
-/** The cells of a text with separated values, at most so many rows of it. */
-export function cells(text, separator, most = ROWS) {
+/** Parses up to maxRows rows of delimited text. */
+export function parseDelimited(text, separator, maxRows = MAX_ROWS) {
   const rows = [];
   const part = new RegExp(
     `(?:"((?:[^"]|"")*)"|([^${separator}\\r\\n]*))(${separator}|\\r?\\n|$)`,
     "y",
   );
   let row = [];
-  while (rows.length < most && (part.lastIndex < text.length || row.length > 0)) {
-    const found = part.exec(text);
-    if (!found) return null; // no such text after all
-    const [, quoted, plain, end] = found;
+  while (rows.length < maxRows && (part.lastIndex < text.length || row.length > 0)) {
+    const match = part.exec(text);
+    if (!match) return null; // malformed
+    const [, quoted, plain, end] = match;
     row.push(quoted?.replaceAll('""', '"') ?? plain);
     if (end === separator) continue;
     rows.push(row);
@@ -71,12 +75,12 @@ export function cells(text, separator, most = ROWS) {
   return rows;
 }
 
-/** JSON with a line for each item; the text itself if it cannot be read. */
-export function indented(text) {
+/** Pretty-prints JSON, or returns the text unchanged if it is invalid. */
+export function indentJSON(text) {
   try {
     return JSON.stringify(
       parse(text),
-      (_, value) => (value instanceof Exact ? JSON.rawJSON(value.text) : value),
+      (_, value) => (value instanceof ExactNumber ? JSON.rawJSON(value.text) : value),
       2,
     );
   } catch {
@@ -95,37 +99,40 @@ function Cells({ rows: [head, ...rows] }) {
   `;
 }
 
-function Text({ path, text, whole }) {
+function Text({ path, text, complete }) {
   const separator = separatorOf(path, text);
-  const rows = separator && cells(text, separator);
+  const rows = separator && parseDelimited(text, separator);
   if (rows?.length > 0) {
-    const cut = whole && cells(text, separator, ROWS + 1)?.length > ROWS;
+    const truncated = complete && parseDelimited(text, separator, MAX_ROWS + 1)?.length > MAX_ROWS;
     return html`
-      <${Cells} rows=${whole || rows.length === ROWS ? rows : rows.slice(0, -1)} />
-      ${cut && html`<p class="quiet">These are the first ${ROWS} rows.</p>`}
+      <${Cells} rows=${complete || rows.length === MAX_ROWS ? rows : rows.slice(0, -1)} />
+      ${truncated && html`<p class="quiet">These are the first ${MAX_ROWS} rows.</p>`}
     `;
   }
-  if (/\.(md|markdown)$/i.test(path) && whole) return html`<${Markdown} text=${text} />`;
-  return html`<pre>${/\.(json|ipynb)$/i.test(path) && whole ? indented(text) : text}</pre>`;
+  if (/\.(md|markdown)$/i.test(path) && complete) return html`<${Markdown} text=${text} />`;
+  return html`<pre>${/\.(json|ipynb)$/i.test(path) && complete ? indentJSON(text) : text}</pre>`;
 }
 
-/** A file: entry has its blobKey and size, and a url if it is not read as a blob. */
+/**
+ * Previews a file. entry has its blobKey and size, and optionally a url that overrides the blob
+ * URL.
+ */
 export function Preview({ path, entry }) {
   const { blobKey, size, url = `blobs/${blobKey}` } = entry;
-  const image = IMAGE.test(path) && size <= MOST_IMAGE;
+  const image = IMAGE.test(path) && size <= MAX_IMAGE_BYTES;
   const report = /\.html?$/i.test(path);
-  const [found, setFound] = useState(null);
+  const [content, setContent] = useState(null);
   useEffect(() => {
-    setFound(null);
+    setContent(null);
     if (image || report) return undefined;
-    let ended = false;
-    beginning(path, url)
+    let canceled = false;
+    fetchHead(path, url)
       .catch((error) => ({ problem: error.message }))
-      .then((all) => {
-        if (!ended) setFound(all);
+      .then((result) => {
+        if (!canceled) setContent(result);
       });
     return () => {
-      ended = true;
+      canceled = true;
     };
   }, [blobKey]);
   if (image) return html`<div class="preview"><img src=${url} alt=${path} /></div>`;
@@ -140,16 +147,18 @@ export function Preview({ path, entry }) {
       <p class="quiet">Its scripts do not run here. Download it to use them.</p>
     `;
   }
-  if (!found) return html`<div class="preview quiet">Loading…</div>`;
-  const { text, whole, problem } = found;
+  if (!content) return html`<div class="preview quiet">Loading…</div>`;
+  const { text, complete, problem } = content;
   if (problem) {
     return html`<div class="preview problem">The file cannot be fetched now: ${problem}.</div>`;
   }
   if (text === null) {
-    return html`<div class="preview quiet">This file is no text and no image.</div>`;
+    return html`
+      <div class="preview quiet">No preview: this file is neither text nor an image.</div>
+    `;
   }
-  // Within <img>, the scripts and links of an SVG do nothing.
-  if (/\.svg$/i.test(path) && whole) {
+  // Scripts and links in an SVG are inert inside <img>.
+  if (/\.svg$/i.test(path) && complete) {
     return html`
       <div class="preview">
         <img src=${`data:image/svg+xml,${encodeURIComponent(text)}`} alt=${path} />
@@ -158,43 +167,47 @@ export function Preview({ path, entry }) {
   }
   return html`
     <div class="preview" tabindex="0">
-      <${Text} path=${path} text=${text} whole=${whole} />
+      <${Text} path=${path} text=${text} complete=${complete} />
       ${
-        !whole &&
-        html`<p class="quiet">This is the beginning. The file has ${bytes(Number(size))}.</p>`
+        !complete &&
+        html`
+          <p class="quiet">Only the beginning is shown. The full size is ${bytes(Number(size))}.</p>
+        `
       }
     </div>
   `;
 }
 
-const BESIDE = 4;
+const MAX_ATTACHMENTS = 4;
 
-/** Pictures and tables among assets, { assetId, asset }, for somebody who has to decide. */
-export function Beside({ assets }) {
+/** Previews the images and tables in assets, { assetId, asset }, next to a question. */
+export function Attachments({ assets }) {
   const [files, setFiles] = useState([]);
   useEffect(() => {
-    let ended = false;
-    const listed = ({ assetId, asset }) =>
+    let canceled = false;
+    const listFiles = ({ assetId, asset }) =>
       asset.entry
         ? [asset.entry]
         : get(topic("asset", assetId)).then(
             ({ entries }) => Object.entries(entries).map(([path, entry]) => ({ ...entry, path })),
             () => [],
           );
-    Promise.all(assets.map(listed)).then((all) => {
-      const shown = all.flat().filter(({ path }) => isImage(path) || /\.[ct]sv$/i.test(path));
-      if (!ended) {
-        setFiles(shown.sort((a, b) => isImage(b.path) - isImage(a.path)).slice(0, BESIDE));
+    Promise.all(assets.map(listFiles)).then((all) => {
+      const previewable = all.flat().filter(({ path }) => isImage(path) || /\.[ct]sv$/i.test(path));
+      if (!canceled) {
+        setFiles(
+          previewable.sort((a, b) => isImage(b.path) - isImage(a.path)).slice(0, MAX_ATTACHMENTS),
+        );
       }
     });
     return () => {
-      ended = true;
+      canceled = true;
     };
   }, [assets.map(({ assetId }) => assetId).join()]);
   return (
     files.length > 0 &&
     html`
-      <div class="beside">
+      <div class="attachments">
         ${files.map(
           (entry) => html`
             <figure key=${entry.blobKey}>

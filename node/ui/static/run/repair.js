@@ -1,145 +1,153 @@
-// Repeats a step with other arguments, or hands in its result.
+// Reruns a step with different arguments, or provides its result manually.
 
-import { Exact, insist, sentence } from "../api.js";
-import { useLack } from "../permissions.js";
+import { ExactNumber, errorMessage, postIdempotent } from "../api.js";
+import { useDeniedReason } from "../permissions.js";
 import { pretty } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
-import { mayForget } from "./confirm-rerun.js";
+import { confirmRerun } from "./confirm-rerun.js";
 
-/** What a person has done in an attempt. */
+/** Describes the repair that a user made in an attempt. */
 export function repairText({ repair, by }) {
-  const what = repair.handedIn
-    ? "Result handed in"
+  const label = repair.handedIn
+    ? "Result provided"
     : repair.before
       ? `Arguments changed from ${repair.before}`
       : repair.arguments
         ? "Arguments added"
         : "Repaired";
-  return `${what}${by ? ` by ${by}` : ""}${repair.note ? `: ${repair.note}` : ""}`;
+  return `${label}${by ? ` by ${by}` : ""}${repair.note ? `: ${repair.note}` : ""}`;
 }
 
-/** The JSON text of what was typed. It is a text unless it is JSON, or begins like JSON and is none, which is refused. */
-function typed(what, text, wasText) {
-  if (wasText) return JSON.stringify(text);
+/**
+ * Converts input to JSON. Input that is not JSON becomes a string, unless it looks like malformed
+ * JSON, which is rejected.
+ */
+function encodeInput(label, text, wasString) {
+  if (wasString) return JSON.stringify(text);
   try {
     JSON.parse(text);
   } catch {
     if (!/^\s*[[{"]/.test(text)) return JSON.stringify(text);
-    throw new Error(`${what} is not JSON. Texts and keys need double quotes: {"a": ["b", 1]}`);
+    throw new Error(
+      `${label} is not valid JSON. Strings and keys need double quotes: {"a": ["b", 1]}`,
+    );
   }
   return text;
 }
 
-/** Encoded data as JSON, undefined if it has a part that JSON has not. */
-function plain(data) {
-  if (data instanceof Exact) return data.text;
+/** Serializes encoded data as JSON, or returns undefined if JSON cannot represent it. */
+function toJSON(data) {
+  if (data instanceof ExactNumber) return data.text;
   if (data === null || typeof data !== "object") return JSON.stringify(data);
-  const list = Array.isArray(data);
-  const items = list
+  const isList = Array.isArray(data);
+  const items = isList
     ? data
     : data.type === "dict"
       ? data.items
       : "type" in data
         ? undefined
         : Object.entries(data).flat();
-  const texts = items?.map(plain);
+  const texts = items?.map(toJSON);
   if (
     !texts ||
     texts.includes(undefined) ||
-    (!list && items.some((key, i) => i % 2 === 0 && typeof key !== "string"))
+    (!isList && items.some((key, i) => i % 2 === 0 && typeof key !== "string"))
   ) {
     return undefined;
   }
-  return list
+  return isList
     ? `[${texts.join(", ")}]`
     : `{${texts.flatMap((text, i) => (i % 2 ? [] : `${text}: ${texts[i + 1]}`)).join(", ")}}`;
 }
 
-/** What the field of an argument begins with: nothing if a line cannot hold it exactly, or if a secret may be hidden in it. */
-function editable(v, wasText) {
-  const text = v.type === "blob" ? "" : wasText && isText(v) ? v.data : (plain(v.data) ?? "");
+/**
+ * Returns the initial text of an argument's field. It is empty if one line cannot hold the value
+ * exactly, or if the value may contain a redacted secret.
+ */
+function initialText(v, wasString) {
+  const text = v.type === "blob" ? "" : wasString && isString(v) ? v.data : (toJSON(v.data) ?? "");
   return /[\r\n]|\*\*\*/.test(text) ? "" : text;
 }
 
-const isText = (v) => typeof v.data === "string";
-const shown = (v) =>
+const isString = (v) => typeof v.data === "string";
+const placeholderFor = (v) =>
   v.type === "blob"
     ? "a large value"
-    : isText(v)
+    : isString(v)
       ? v.data
       : pretty(v.data, v.references).replace(/\s+/g, " ");
 
 export function Repair({ workspace, run, step, doc }) {
-  const [way, setWay] = useState("");
-  const [given, setGiven] = useState({});
+  const [mode, setMode] = useState("");
+  const [edits, setEdits] = useState({});
   const [note, setNote] = useState("");
   const [problem, setProblem] = useState("");
   const [busy, setBusy] = useState(false);
-  const lack = useLack("operate");
+  const denied = useDeniedReason("operate");
   const form = useRef(null);
   useLayoutEffect(() => {
     form.current?.scrollIntoView({ block: "nearest" });
     form.current?.querySelector("input").focus();
-  }, [way]);
+  }, [mode]);
   useLayoutEffect(() => {
     if (problem) form.current?.querySelector(".problem").scrollIntoView({ block: "nearest" });
   }, [problem]);
   if (doc.items) return null;
   const firstRepair = (position) =>
     step.attempts.find((a) => a.repair?.arguments?.includes(position))?.repair;
-  // What an earlier repair has put there does not count: it may have been a slip.
-  const wasText = (position) =>
+  // Use the original type, because an earlier repair may have changed it by mistake.
+  const wasString = (position) =>
     firstRepair(position)
       ? firstRepair(position).texts?.includes(position)
-      : isText(doc.arguments[position - 1]);
+      : isString(doc.arguments[position - 1]);
   const old =
-    way === "arguments"
-      ? Object.fromEntries(doc.arguments.map((v, i) => [i + 1, editable(v, wasText(i + 1))]))
+    mode === "arguments"
+      ? Object.fromEntries(doc.arguments.map((v, i) => [i + 1, initialText(v, wasString(i + 1))]))
       : {};
-  const texts = { ...old, ...given };
-  const choose = (next) => () => {
-    setWay(next === way ? "" : next);
-    setGiven({});
+  const texts = { ...old, ...edits };
+  const toggleMode = (next) => () => {
+    setMode(next === mode ? "" : next);
+    setEdits({});
     setProblem("");
   };
-  // What was given by hand before is sent again, because a repair drops the arguments that a failed one has added.
+  // Resend earlier manual values, because a repair drops the arguments that a failed repair added.
   const filled = Object.entries(texts).filter(
     ([key, text]) => text !== "" && (text !== old[key] || firstRepair(Number(key))),
   );
-  const send = async (event) => {
+  const onSubmit = async (event) => {
     event.preventDefault();
     const change = () =>
-      way === "result"
-        ? { result: typed("The result", given.result ?? "") }
+      mode === "result"
+        ? { result: encodeInput("The result", edits.result ?? "") }
         : {
             arguments: Object.fromEntries(
               filled.map(([position, text]) => [
                 position,
-                typed(`Argument ${position}`, text, wasText(Number(position))),
+                encodeInput(`Argument ${position}`, text, wasString(Number(position))),
               ]),
             ),
           };
-    const ask = async (repeat) =>
-      insist("/api/repair_step", {
+    const request = async (repeat) =>
+      postIdempotent("/api/repair_step", {
         workspaceId: workspace,
         stepId: `${run}:${step.number}`,
         note,
         repeat,
         ...change(),
       });
-    if (!(await mayForget(workspace, run, 1))) return;
+    if (!(await confirmRerun(workspace, run, 1))) return;
     setBusy(true);
     try {
-      const done = await ask(false).catch((error) => {
+      const done = await request(false).catch((error) => {
         if (error.code !== "would_repeat") throw error;
-        return confirm(`${error.message.replace(/^t/, "T")}. Go on?`) && ask(true);
+        return confirm(`${error.message.replace(/^t/, "T")}. Continue?`) && request(true);
       });
       if (done) {
-        choose("")();
+        toggleMode("")();
         setNote("");
       }
     } catch (error) {
-      setProblem(sentence(error));
+      setProblem(errorMessage(error));
     }
     setBusy(false);
   };
@@ -151,7 +159,7 @@ export function Repair({ workspace, run, step, doc }) {
         type="text"
         placeholder=${placeholder}
         value=${texts[key] ?? ""}
-        onInput=${(event) => setGiven({ ...given, [key]: event.target.value })}
+        onInput=${(event) => setEdits({ ...edits, [key]: event.target.value })}
       />
     </div>
   `;
@@ -161,37 +169,37 @@ export function Repair({ workspace, run, step, doc }) {
         doc.arguments.length > 0 &&
         html`
           <button
-            aria-expanded=${way === "arguments"}
-            disabled=${lack !== ""}
-            title=${lack}
-            onClick=${choose("arguments")}
+            aria-expanded=${mode === "arguments"}
+            disabled=${denied !== ""}
+            title=${denied}
+            onClick=${toggleMode("arguments")}
           >
-            Other arguments…
+            Change arguments…
           </button>${" "}
         `
       }
       <button
-        aria-expanded=${way === "result"}
-        disabled=${lack !== ""}
-        title=${lack}
-        onClick=${choose("result")}
+        aria-expanded=${mode === "result"}
+        disabled=${denied !== ""}
+        title=${denied}
+        onClick=${toggleMode("result")}
       >
-        Hand in the result…
+        Provide the result…
       </button>
     </p>
     ${
-      way &&
+      mode &&
       html`
-        <form class="repair" ref=${form} onSubmit=${send}>
+        <form class="repair" ref=${form} onSubmit=${onSubmit}>
           ${
-            way === "result"
-              ? field("result", "Result", 'a text, a number or JSON: {"paid": true}')
+            mode === "result"
+              ? field("result", "Result", 'text, a number or JSON: {"paid": true}')
               : doc.arguments.map((v, i) =>
-                  field(i + 1, `Argument ${i + 1}`, shown(v).slice(0, 200)),
+                  field(i + 1, `Argument ${i + 1}`, placeholderFor(v).slice(0, 200)),
                 )
           }
           <div class="field">
-            <label for="repair-note">Why</label>
+            <label for="repair-note">Reason</label>
             <input
               id="repair-note"
               type="text"
@@ -201,14 +209,14 @@ export function Repair({ workspace, run, step, doc }) {
             />
           </div>
           <p class="quiet">
-            ${way === "arguments" && "Only what you change is replaced. "}
-            ${!step.over && "The present attempt is stopped. "}A workflow that has failed goes on
-            afterwards.
+            ${mode === "arguments" && "Only what you change is replaced. "}
+            ${!step.finished && "The current attempt is stopped. "}A failed workflow resumes
+            afterward.
           </p>
           <p class="problem" role="alert">${problem}</p>
           <p>
             <button class="primary" disabled=${busy || filled.length === 0}>
-              ${way === "result" ? "Hand it in" : "Run the step"}
+              ${mode === "result" ? "Submit the result" : "Run the step"}
             </button>
           </p>
         </form>

@@ -1,26 +1,31 @@
-// Runs all steps again that have failed in the same way.
+// A button that reruns all steps that failed with the same error.
 
-import { insist } from "../api.js";
-import { each } from "../pages/bulk-actions.js";
-import { useLack } from "../permissions.js";
+import { postIdempotent } from "../api.js";
 import { count } from "../format.js";
+import { forEachRun } from "../pages/bulk-actions.js";
+import { useDeniedReason } from "../permissions.js";
 import { html, useState } from "../view.js";
 
-const MANY = 10; // steps of which a person is asked first
+const CONFIRM_THRESHOLD = 10; // number of steps that requires confirmation
 
-export function Again({ workspace, run, steps }) {
-  const [said, say] = useState("");
+export function RerunSteps({ workspace, run, steps }) {
+  const [problem, setProblem] = useState("");
   const [busy, setBusy] = useState(false);
-  const lack = useLack("submit");
-  const act = async () => {
-    if (steps.length >= MANY && !confirm(`Run ${count(steps.length, "step")} again?`)) return;
+  const denied = useDeniedReason("submit");
+  const rerun = async () => {
+    if (
+      steps.length >= CONFIRM_THRESHOLD &&
+      !confirm(`Run ${count(steps.length, "step")} again?`)
+    ) {
+      return;
+    }
     setBusy(true);
-    const errors = await each(
+    const errors = await forEachRun(
       steps.map((step) => ({ runId: `${run}:${step.number}` })),
-      ({ runId }) => insist("/api/rerun_step", { workspaceId: workspace, stepId: runId }),
+      ({ runId }) => postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: runId }),
     );
     setBusy(false);
-    say(
+    setProblem(
       errors.length > 0
         ? `${count(errors.length, "step")} could not be run again. ${errors[0]}`
         : "",
@@ -28,12 +33,12 @@ export function Again({ workspace, run, steps }) {
   };
   return html`
     <button
-      disabled=${busy || lack !== ""}
-      title=${lack || "What the workflow itself made of them stays as it is"}
-      onClick=${act}
+      disabled=${busy || denied !== ""}
+      title=${denied || "The workflow's own outcome does not change"}
+      onClick=${rerun}
     >
       Run these ${steps.length.toLocaleString("en")} again
     </button>
-    ${said && html`<span class="problem" role="alert">${said}</span>`}
+    ${problem && html`<span class="problem" role="alert">${problem}</span>`}
   `;
 }

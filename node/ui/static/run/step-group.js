@@ -1,31 +1,40 @@
-/** How long the arguments are with which all calls begin, as text. A row shows those that follow, in which it differs from the others. */
-function common(calls) {
-  let same = calls[0];
+/**
+ * Returns the length of the leading arguments that all calls share. Rows show only the arguments
+ * after them.
+ */
+function commonPrefixLength(calls) {
+  let prefix = calls[0];
   for (const call of calls) {
-    while (!call.startsWith(same)) same = same.slice(0, -1);
+    while (!call.startsWith(prefix)) prefix = prefix.slice(0, -1);
   }
-  const end = same.lastIndexOf(", ");
+  const end = prefix.lastIndexOf(", ");
   return end < 0 ? 0 : end + 2;
 }
 
-/** Equal steps under one parent, as one row. */
-export class Fold {
+/** Sibling steps of the same task, displayed as one row. */
+export class StepGroup {
   constructor(parent, { module, name }) {
     this.key = `${parent.key}/${module}/${name}`;
     this.name = name;
     this.steps = [];
   }
 
-  /** Counts, and gives each attempt a lane, so that what ran at the same time is not drawn over each other. */
-  finish() {
+  /**
+   * Updates the counts, and assigns each attempt a lane so that concurrent attempts do not overlap.
+   */
+  update() {
     const counts = {};
     let retried = 0;
     for (const s of this.steps) {
       counts[s.state] = (counts[s.state] ?? 0) + 1;
       if (s.retried) retried++;
     }
-    const same = common(this.steps.map((s) => s.given ?? ""));
-    for (const s of this.steps) s.differs = same ? `…, ${s.given.slice(same)}` : s.given;
+    const prefixLength = commonPrefixLength(this.steps.map((s) => s.argumentsText ?? ""));
+    for (const s of this.steps) {
+      s.distinctArguments = prefixLength
+        ? `…, ${s.argumentsText.slice(prefixLength)}`
+        : s.argumentsText;
+    }
     this.counts = counts;
     this.retried = retried;
     this.failedItems = this.steps.reduce((n, s) => n + s.failedItems, 0);

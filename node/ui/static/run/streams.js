@@ -1,46 +1,46 @@
-// The streams of a run: what its tasks hand over while they run, as it comes.
+// The streams of a run: a live view of the items that its tasks yield.
 
-import { get, sentence, topic } from "../api.js";
-import { live, useLive } from "../live.js";
-import { refine } from "../router.js";
+import { errorMessage, get, topic } from "../api.js";
 import { bytes, count } from "../format.js";
+import { live, useLive } from "../live.js";
+import { updateQuery } from "../router.js";
 import { pretty } from "../values.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Failure, Value } from "./value.js";
 
-const LISTED = 200; // streams
-const SHORT = 120; // characters of an item on its line
+const MAX_STREAMS = 200;
+const MAX_LINE_LENGTH = 120; // characters
 
-/** What each state means, and the state of a step that looks like it. */
+/** Each stream state's label, and the step state whose icon it uses. */
 const STATES = {
   open: ["open", "running"],
   paused: ["paused while its task is suspended", "queued"],
   complete: ["ended", "completed"],
-  errored: ["ended: its task has failed", "failed"],
+  errored: ["ended: its task failed", "failed"],
   cancelled: ["ended: its task was cancelled", "cancelled"],
-  abandoned: ["ended: the node of its task was lost", "abandoned"],
-  crashed: ["ended: the process of its task has crashed", "failed"],
-  timeout: ["ended: there was no new item in time", "failed"],
+  abandoned: ["ended: its task's node was lost", "abandoned"],
+  crashed: ["ended: its task's process crashed", "failed"],
+  timeout: ["ended: timed out waiting for the next item", "failed"],
   recurred: ["ended: its task was called again", "completed"],
 };
-const wordsOf = (state) => STATES[state]?.[0] ?? state;
+const stateLabel = (state) => STATES[state]?.[0] ?? state;
 
-/** A stream's state as a mark, in the colours and shapes of steps. */
-const Mark = ({ state }) => html`
-  <i class=${`state ${STATES[state]?.[1] ?? ""}`} title=${wordsOf(state)}></i>
+/** A stream's state, in the colors and shapes used for steps. */
+const StateIcon = ({ state }) => html`
+  <i class=${`state ${STATES[state]?.[1] ?? ""}`} title=${stateLabel(state)}></i>
 `;
 
-/** The streams of a run, the newest step first: { id, step, state }. */
+/** Returns a run's streams as { id, step, state }, newest step first. */
 export function streamsOf(steps) {
   return [...steps.values()]
     .sort((a, b) => b.number - a.number)
     .flatMap((step) => Object.entries(step.streams).map(([id, state]) => ({ id, step, state })));
 }
 
-/** All streams of a run, and the items of the one that the address names. */
-export function Streams({ workspace, model, tabs, chosen }) {
+/** Lists a run's streams, and the items of the one selected in the URL. */
+export function Streams({ workspace, model, tabs, selectedId }) {
   const streams = streamsOf(model.steps);
-  const id = chosen ?? streams[0]?.id;
+  const id = selectedId ?? streams[0]?.id;
   return html`
     <div class="timeline">
       <div class="strip">${tabs}</div>
@@ -50,7 +50,7 @@ export function Streams({ workspace, model, tabs, chosen }) {
           html`
             <p class="quiet">
               ${
-                model.root.over
+                model.root.finished
                   ? "No step has written a stream."
                   : "No step has written a stream yet."
               }${" "}
@@ -58,16 +58,16 @@ export function Streams({ workspace, model, tabs, chosen }) {
             </p>
           `
         }
-        ${streams.slice(0, LISTED).map(
+        ${streams.slice(0, MAX_STREAMS).map(
           (s) => html`
             <button
               key=${s.id}
               class="file"
               aria-pressed=${s.id === id}
-              onClick=${() => refine({ stream: s.id })}
+              onClick=${() => updateQuery({ stream: s.id })}
             >
               <span>
-                <${Mark} state=${s.state} /> ${s.step.name}${" "}
+                <${StateIcon} state=${s.state} /> ${s.step.name}${" "}
                 <span class="quiet">step ${s.step.number}</span>
               </span>
               <span class="quiet">${s.id}</span>
@@ -75,10 +75,10 @@ export function Streams({ workspace, model, tabs, chosen }) {
           `,
         )}
         ${
-          streams.length > LISTED &&
+          streams.length > MAX_STREAMS &&
           html`
             <p class="quiet">
-              and ${count(streams.length - LISTED, "stream")} more, of earlier steps
+              and ${count(streams.length - MAX_STREAMS, "stream")} more from earlier steps
             </p>
           `
         }
@@ -97,54 +97,54 @@ export function Streams({ workspace, model, tabs, chosen }) {
 }
 
 /**
- * How a stream stands, and its newest items. They are read once a second, however fast they come, and without counting as a reader. The list stays as it
- * is while a person looks at earlier items.
+ * A stream's status and newest items. It polls once a second regardless of the stream's rate, and
+ * does not count as a reader. The list is frozen while the user views earlier items.
  */
 export function Items({ workspace, id }) {
   const path = topic("workspaces", workspace, "streams", id);
-  const ended =
+  const closed =
     live(path).value.value?.state in STATES &&
     !["open", "paused"].includes(live(path).value.value.state);
-  const { value: newest, problem } = useLive(path, ended ? 30_000 : 1000);
-  const [held, hold] = useState(null); // a part that stays
-  const [failed, setFailed] = useState("");
+  const { value: newest, problem } = useLive(path, closed ? 30_000 : 1000);
+  const [pinned, setPinned] = useState(null); // the frozen page, if any
+  const [loadError, setLoadError] = useState("");
   const box = useRef(null);
-  const shown = held ?? newest;
-  const bottom = () => {
+  const shown = pinned ?? newest;
+  const scrollToBottom = () => {
     if (box.current) box.current.scrollTop = box.current.scrollHeight;
   };
-  useLayoutEffect(bottom, [shown]);
+  useLayoutEffect(scrollToBottom, [shown]);
   useEffect(() => {
-    if (!box.current || held) return undefined;
-    const sizes = new ResizeObserver(bottom);
-    sizes.observe(box.current);
-    return () => sizes.disconnect();
-  }, [Boolean(shown), held]);
+    if (!box.current || pinned) return undefined;
+    const resizeObserver = new ResizeObserver(scrollToBottom);
+    resizeObserver.observe(box.current);
+    return () => resizeObserver.disconnect();
+  }, [Boolean(shown), pinned]);
   if (!shown) return html`<p class=${problem ? "problem" : "quiet"}>${problem || "Loading…"}</p>`;
   const { first, items } = shown;
-  const earlier = () =>
+  const loadEarlier = () =>
     get(`${path}?before=${first}`).then(
-      (part) => {
-        hold(part);
-        setFailed("");
+      (page) => {
+        setPinned(page);
+        setLoadError("");
       },
-      (error) => setFailed(sentence(error)),
+      (error) => setLoadError(errorMessage(error)),
     );
-  const scrolled = ({ target: t }) => {
-    if (!held && t.scrollHeight - t.scrollTop - t.clientHeight > 30) hold(newest);
+  const onScroll = ({ target: t }) => {
+    if (!pinned && t.scrollHeight - t.scrollTop - t.clientHeight > 30) setPinned(newest);
   };
   return html`
     <div class="stream">
       <p class="facts">
         <span>
-          <${Mark} state=${newest.state} /> <b>${count(newest.length, "item")}</b>,${" "}
-          ${wordsOf(newest.state)}
+          <${StateIcon} state=${newest.state} /> <b>${count(newest.length, "item")}</b>,${" "}
+          ${stateLabel(newest.state)}
         </span>
         <span class="quiet" title=${newest.writer.executionId}>
           written by ${newest.writer.target}
         </span>
       </p>
-      ${(problem || failed) && html`<p class="problem">${problem || failed}</p>`}
+      ${(problem || loadError) && html`<p class="problem">${problem || loadError}</p>`}
       ${newest.error && html`<${Failure} error=${newest.error} />`}
       ${
         items.length > 0 &&
@@ -154,9 +154,9 @@ export function Items({ workspace, id }) {
             <span class="quiet">
               ${first.toLocaleString("en")} to ${(first + items.length - 1).toLocaleString("en")}
             </span>
-            <button disabled=${first === 0} onClick=${earlier}>Earlier</button>
-            <button aria-pressed=${!held} onClick=${() => hold(null)}>
-              ${ended ? "Last" : held ? "Follow" : "Following"}
+            <button disabled=${first === 0} onClick=${loadEarlier}>Earlier</button>
+            <button aria-pressed=${!pinned} onClick=${() => setPinned(null)}>
+              ${closed ? "Last" : pinned ? "Follow" : "Following"}
             </button>
           </p>
         `
@@ -166,12 +166,12 @@ export function Items({ workspace, id }) {
         newest.state === "open" &&
         html`
           <p class="quiet">
-            Without a buffer, the next item is made when somebody reads the stream. This page does
-            not count as a reader.
+            Without a buffer, the next item is produced when something reads the stream. This page
+            does not count as a reader.
           </p>
         `
       }
-      <div class="items" ref=${box} onScroll=${scrolled} tabindex="0" role="log" aria-label="Items">
+      <div class="items" ref=${box} onScroll=${onScroll} tabindex="0" role="log" aria-label="Items">
         ${items.map(
           (value, i) => html`<${Item} key=${first + i} number=${first + i} value=${value} />`,
         )}
@@ -180,7 +180,7 @@ export function Items({ workspace, id }) {
   `;
 }
 
-/** One item on a line. What does not fit is unfolded. */
+/** An item on one line, expandable if it does not fit. */
 function Item({ number, value }) {
   const [open, setOpen] = useState(false);
   const text = value.type === "blob" ? bytes(value.size) : pretty(value.data, value.references);
@@ -188,7 +188,7 @@ function Item({ number, value }) {
     .replace(/([[{(])\n\s*/g, "$1")
     .replace(/,?\n\s*([\]})])/g, "$1")
     .replace(/\n\s*/g, " ");
-  const short = line.length > SHORT ? `${line.slice(0, SHORT)}…` : line;
+  const short = line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)}…` : line;
   const head = html`<span>${number.toLocaleString("en")}</span><code>${short}</code>`;
   if (value.type !== "blob" && short === text) return html`<div class="item">${head}</div>`;
   return html`

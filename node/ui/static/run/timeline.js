@@ -1,31 +1,35 @@
-// The timeline: rows of a pool with one canvas behind them, drawn at most once per frame.
+// The timeline: pooled rows over a single canvas, drawn at most once per frame.
 
 import { now } from "../connection.js";
-import { count, duration, visible } from "../format.js";
+import { count, duration, escapeInvisible } from "../format.js";
 import { html, useEffect, useLayoutEffect, useRef } from "../view.js";
-import { chart, span, ticks } from "./chart.js";
-import { times } from "./model.js";
-import { Pool, put } from "./pool.js";
+import { chartArea, drawAxis, drawChart } from "./chart.js";
+import { callCountText } from "./model.js";
+import { Pool, setIfChanged } from "./pool.js";
 
 const HEIGHT = 28;
 
-/** The tree of steps. changed is a signal that counts changes of the model; select(item) is told what a person chooses; tabs are shown above. */
+/**
+ * The tree of steps. changed is a signal that counts model changes. select(item) is called when the
+ * user selects a row. tabs are rendered above.
+ */
 export function Timeline({ model, changed, tabs, selected, select }) {
   const scroller = useRef(null);
   const view = useRef(null);
-  // Before the next key is pressed, or an earlier selection would replace that of a quick person.
+  // Layout effects run before the next key press, so a stale selection cannot overwrite a newer
+  // one.
   useLayoutEffect(() => {
     view.current = new View(model, scroller.current);
-    return () => view.current.end();
+    return () => view.current.dispose();
   }, [model]);
   useLayoutEffect(() => {
-    Object.assign(view.current, { selected, select }).soon();
+    Object.assign(view.current, { selected, select }).scheduleDraw();
   }, [selected, select]);
-  useEffect(() => changed.subscribe(() => view.current.soon()), [changed]);
+  useEffect(() => changed.subscribe(() => view.current.scheduleDraw()), [changed]);
   useEffect(
     () =>
       now.subscribe(() => {
-        if (!model.root?.over) view.current.soon();
+        if (!model.root?.finished) view.current.scheduleDraw();
       }),
     [model],
   );
@@ -48,7 +52,7 @@ export function Timeline({ model, changed, tabs, selected, select }) {
 
 class View {
   #frame = 0;
-  #ends = new AbortController();
+  #listeners = new AbortController();
 
   constructor(model, scroller) {
     Object.assign(this, { model, scroller, selected: null, select: () => {} });
@@ -61,29 +65,29 @@ class View {
     this.pool = new Pool(
       scroller.querySelector(".rows"),
       HEIGHT,
-      () => this.#make(),
+      () => this.#createRow(),
       (element, row) => this.#fill(element, row),
     );
     const on = (target, name, handler) =>
       target.addEventListener(name, handler, {
-        signal: this.#ends.signal,
+        signal: this.#listeners.signal,
         passive: name === "scroll",
       });
-    on(scroller, "scroll", () => this.soon());
-    on(scroller, "keydown", (event) => this.#press(event));
-    on(matchMedia("(prefers-color-scheme: dark)"), "change", () => this.soon());
-    this.sizes = new ResizeObserver(() => this.soon());
-    this.sizes.observe(scroller);
+    on(scroller, "scroll", () => this.scheduleDraw());
+    on(scroller, "keydown", (event) => this.#onKeyDown(event));
+    on(matchMedia("(prefers-color-scheme: dark)"), "change", () => this.scheduleDraw());
+    this.resizeObserver = new ResizeObserver(() => this.scheduleDraw());
+    this.resizeObserver.observe(scroller);
   }
 
-  end() {
-    this.#ends.abort();
-    this.sizes.disconnect();
+  dispose() {
+    this.#listeners.abort();
+    this.resizeObserver.disconnect();
     cancelAnimationFrame(this.#frame);
   }
 
-  /** Draws in the next frame, however often it is asked for. */
-  soon() {
+  /** Schedules a draw for the next frame. Repeated calls are coalesced. */
+  scheduleDraw() {
     this.#frame ||= requestAnimationFrame(() => {
       this.#frame = 0;
       if (this.model.root) this.#draw();
@@ -92,73 +96,74 @@ class View {
 
   #draw() {
     const rows = this.model.rows();
-    const end = this.model.end(now.peek());
-    const time = { from: this.model.from, to: end, now: end };
+    const endTime = this.model.end(now.peek());
+    const time = { from: this.model.from, to: endTime, now: endTime };
     const { first, last } = this.pool.show(this.scroller, rows, (row) => row.item.key);
-    const area = span(this.scroller);
-    chart(this.canvas, area, time, rows, first, last, this.scroller.scrollTop);
-    ticks(this.axis, area, time);
-    put(
+    const area = chartArea(this.scroller);
+    drawChart(this.canvas, area, time, rows, first, last, this.scroller.scrollTop);
+    drawAxis(this.axis, area, time);
+    setIfChanged(
       this.count,
       "textContent",
       rows.length === 1 ? "1 row" : `${rows.length.toLocaleString("en")} rows`,
     );
   }
 
-  #make() {
+  #createRow() {
     const element = document.createElement("div");
     element.className = "step";
     element.role = "treeitem";
     element.append(
-      ...["twist", "state", "name", "note", "took"].map((name) => {
+      ...["toggle", "state", "name", "note", "took"].map((name) => {
         const part = document.createElement(name === "state" ? "i" : "span");
         part.className = name;
         return part;
       }),
     );
     element.addEventListener("click", (event) => {
-      if (getSelection().toString() && !event.target.matches(".twist")) return; // a text is being selected
+      // The user is selecting text.
+      if (getSelection().toString() && !event.target.matches(".toggle")) return;
       const { row } = element;
-      if (event.target.matches(".twist") || row.item === this.selected || row.item.steps) {
-        this.#fold(row, !row.open);
+      if (event.target.matches(".toggle") || row.item === this.selected || row.item.steps) {
+        this.#setOpen(row, !row.open);
       }
-      this.choose(row.item);
+      this.selectItem(row.item);
     });
     return element;
   }
 
   #fill(element, row) {
     const { item } = row;
-    const [twist, state, name, note, took] = element.children;
+    const [toggle, state, name, note, elapsed] = element.children;
     element.row = row;
-    put(element, "id", `step-${item.key}`);
-    put(element, "ariaSelected", String(item === this.selected));
-    put(element, "ariaLevel", String(row.depth + 1));
-    put(element, "ariaExpanded", row.open === undefined ? null : String(row.open));
-    put(element.style, "paddingLeft", `${12 + 14 * Math.min(row.depth, 12)}px`);
-    put(twist, "textContent", row.open === undefined ? "" : row.open ? "▾" : "▸");
-    put(state, "className", `state ${item.state}`);
-    put(state, "title", item.state);
-    put(name, "textContent", visible(item.name));
-    put(note, "textContent", remark(item));
-    put(
+    setIfChanged(element, "id", `step-${item.key}`);
+    setIfChanged(element, "ariaSelected", String(item === this.selected));
+    setIfChanged(element, "ariaLevel", String(row.depth + 1));
+    setIfChanged(element, "ariaExpanded", row.open === undefined ? null : String(row.open));
+    setIfChanged(element.style, "paddingLeft", `${12 + 14 * Math.min(row.depth, 12)}px`);
+    setIfChanged(toggle, "textContent", row.open === undefined ? "" : row.open ? "▾" : "▸");
+    setIfChanged(state, "className", `state ${item.state}`);
+    setIfChanged(state, "title", item.state);
+    setIfChanged(name, "textContent", escapeInvisible(item.name));
+    setIfChanged(note, "textContent", noteFor(item));
+    setIfChanged(
       note,
       "className",
       `note ${item.counts?.failed || item.counts?.abandoned || item.failedItems ? "bad" : ""}`,
     );
-    const ms = this.model.took(item, now.peek());
+    const ms = this.model.elapsed(item, now.peek());
     const slow = this.model.slowness(item, ms);
-    put(took, "textContent", item.from ? duration(ms) : "");
-    put(took, "className", slow ? "took slow" : "took");
-    put(took, "title", slow && `${Math.round(slow)} times as long as usual`);
+    setIfChanged(elapsed, "textContent", item.from ? duration(ms) : "");
+    setIfChanged(elapsed, "className", slow ? "took slow" : "took");
+    setIfChanged(elapsed, "title", slow && `${Math.round(slow)} times as long as usual`);
   }
 
-  #fold(row, open) {
-    this.model.fold(row, open);
-    this.soon();
+  #setOpen(row, open) {
+    this.model.setOpen(row, open);
+    this.scheduleDraw();
   }
 
-  choose(item) {
+  selectItem(item) {
     this.selected = item;
     this.select(item);
     this.scroller.setAttribute("aria-activedescendant", `step-${item.key}`);
@@ -169,34 +174,36 @@ class View {
     } else if (top + HEIGHT > scrollTop + clientHeight) {
       this.scroller.scrollTop = top + HEIGHT - clientHeight;
     }
-    this.soon();
+    this.scheduleDraw();
   }
 
-  #press(event) {
+  #onKeyDown(event) {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const rows = this.model.rows();
-    const at = rows.findIndex(({ item }) => item === this.selected);
-    const row = rows[at] ?? rows[0];
+    const index = rows.findIndex(({ item }) => item === this.selected);
+    const row = rows[index] ?? rows[0];
     const to = {
-      ArrowDown: at + 1,
-      j: at + 1,
-      ArrowUp: at - 1,
-      k: at - 1,
+      ArrowDown: index + 1,
+      j: index + 1,
+      ArrowUp: index - 1,
+      k: index - 1,
       Home: 0,
       End: rows.length - 1,
-      PageDown: at + 15,
-      PageUp: at - 15,
+      PageDown: index + 15,
+      PageUp: index - 15,
     }[event.key];
     if (to !== undefined) {
-      this.choose(rows[Math.min(rows.length - 1, Math.max(0, to))].item);
+      this.selectItem(rows[Math.min(rows.length - 1, Math.max(0, to))].item);
     } else if (event.key === "ArrowRight" && row.open === false) {
-      this.#fold(row, true);
+      this.#setOpen(row, true);
     } else if (event.key === "ArrowLeft" && row.open) {
-      this.#fold(row, false);
+      this.#setOpen(row, false);
     } else if (event.key === "ArrowLeft") {
-      this.choose((rows.slice(0, at).findLast((above) => above.depth < row.depth) ?? row).item);
+      this.selectItem(
+        (rows.slice(0, index).findLast((candidate) => candidate.depth < row.depth) ?? row).item,
+      );
     } else if (event.key === "Enter" || event.key === " ") {
-      this.#fold(row, !row.open);
+      this.#setOpen(row, !row.open);
     } else {
       return;
     }
@@ -204,8 +211,8 @@ class View {
   }
 }
 
-/** What is said beside a name. */
-function remark(item) {
+/** Returns the note displayed next to a row's name. */
+function noteFor(item) {
   const inBatches = item.failedItems > 0 && `${count(item.failedItems, "item")} failed`;
   if (!item.steps) {
     if (item.last.silentSince) {
@@ -213,8 +220,8 @@ function remark(item) {
     }
     if (item.state === "queued" && item.last.reason) return item.last.reason;
     return [
-      item.given && visible(item.differs ?? item.given),
-      item.items && times([item]),
+      item.argumentsText && escapeInvisible(item.distinctArguments ?? item.argumentsText),
+      item.items && callCountText([item]),
       inBatches,
       (item.retried || item.last.by) && `attempt ${item.attempts.length}`,
     ]
@@ -225,7 +232,7 @@ function remark(item) {
   const parts = ["waiting", "failed", "abandoned", "cancelled", "running", "queued"]
     .filter((s) => counts[s])
     .map((s) => `${counts[s]} ${s}`);
-  return [times(item.steps), inBatches, ...parts, retried > 0 && `${retried} retried`]
+  return [callCountText(item.steps), inBatches, ...parts, retried > 0 && `${retried} retried`]
     .filter(Boolean)
     .join(" · ");
 }

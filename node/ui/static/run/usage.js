@@ -1,19 +1,19 @@
-// What an attempt has used.
+// Formats an attempt's resource usage.
 
 import { bytes, duration } from "../format.js";
 
-const MUCH = 1 << 20; // bytes that are read or written; every call reads and writes some for the node
+const MIN_IO_BYTES = 1 << 20; // every call does a little I/O to talk to the node
 
-/** As in "used 3.1 GiB of 8.0 GiB, 4 min 10 s of processor". */
-export function usedText(u) {
+/** Returns, for example, "used 3.1 GiB of 8.0 GiB, 4 min 10 s of CPU time". */
+export function usageText(usage) {
   const memory =
-    u.memory &&
-    `${u.exact ? "" : "at least "}${bytes(u.memory)} of ${u.memoryOf ? bytes(u.memoryOf) : "memory"}`;
+    usage.memory &&
+    `${usage.exact ? "" : "at least "}${bytes(usage.memory)} of ${usage.memoryOf ? bytes(usage.memoryOf) : "memory"}`;
   return [
-    `used ${memory ? `${memory}, ` : ""}${duration(u.cpuMs)} of processor`,
-    u.readBytes >= MUCH && `read ${bytes(u.readBytes)}`,
-    u.writtenBytes >= MUCH && `wrote ${bytes(u.writtenBytes)}`,
-    u.outOfMemory && "ran out of memory",
+    `used ${memory ? `${memory}, ` : ""}${duration(usage.cpuMs)} of CPU time`,
+    usage.readBytes >= MIN_IO_BYTES && `read ${bytes(usage.readBytes)}`,
+    usage.writtenBytes >= MIN_IO_BYTES && `wrote ${bytes(usage.writtenBytes)}`,
+    usage.outOfMemory && "ran out of memory",
   ]
     .filter(Boolean)
     .join(" · ");

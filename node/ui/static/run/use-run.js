@@ -1,12 +1,14 @@
-// A run that stays up to date while a view shows it.
+// Keeps a run up to date while a view displays it.
 
-import { follow, get, topic } from "../api.js";
+import { get, subscribe, topic } from "../api.js";
 import { useEffect, useMemo, useSignal, useState } from "../view.js";
 import { Model } from "./model.js";
 
 /**
- * The run with its steps: { path, model, changed, problem }. changed counts the changes of the model; path is where the node has its steps. Without an id,
- * nothing is read. With once, a run whose steps are all over is not followed any more: a browser has few connections for all its windows.
+ * Returns { path, model, changed, problem } for a run. changed is a signal that counts model
+ * changes, and path is the topic of the run's steps. Without a run ID, nothing is fetched. If once
+ * is set, the stream is closed when all steps have finished, because browsers share few connections
+ * across tabs.
  */
 export function useRun(workspace, run, once = false) {
   const model = useMemo(() => new Model(), [workspace, run]);
@@ -15,15 +17,15 @@ export function useRun(workspace, run, once = false) {
   const path = topic("workspaces", workspace, "runs", run, "steps");
   useEffect(() => {
     if (!run) return undefined;
-    const stop = follow(path, {
-      read: JSON.parse, // it has no numbers of tasks, which parse would keep exact
-      event: (event) => {
+    const stop = subscribe(path, {
+      decode: JSON.parse, // events contain no user numbers that must stay exact
+      onEvent: (event) => {
         model.merge(event);
         changed.value++;
         setProblem("");
         if (once && model.complete && !model.summary.open) stop();
       },
-      refused: () =>
+      onError: () =>
         get(`${path}/1`).catch((error) => {
           if (error.status === 404) setProblem(`${error.message}.`);
         }),

@@ -1,20 +1,20 @@
-// Recorded values, outcomes and files on the page.
+// Renders recorded values, errors and files.
 
 import { get, parse, topic } from "../api.js";
 import { Copy } from "../copy.js";
-import { href } from "../router.js";
 import { bytes, count } from "../format.js";
-import { streamsIn, summary, traceback } from "../values.js";
+import { href } from "../router.js";
+import { assetSummary, streamsIn, traceback } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { Data } from "./data.js";
 
-const LOADABLE = 1 << 20;
-const LISTED = 200;
-const LINKED = 10; // streams of one value
+const MAX_LOAD_BYTES = 1 << 20;
+const MAX_FILES = 200;
+const MAX_STREAM_LINKS = 10; // per value
 const IMAGE = /\.(png|jpe?g|gif|webp)$/i;
 
-/** A Value of the interface. One that is a blob is loaded when it is asked for, or at once if it is what people came for. */
-export function Value({ value: v, wanted }) {
+/** Renders a Value from the API. A blob is loaded on demand, or immediately if eager is set. */
+export function Value({ value: v, eager }) {
   const [loaded, setLoaded] = useState(null);
   const load = async () => {
     try {
@@ -26,27 +26,27 @@ export function Value({ value: v, wanted }) {
     }
   };
   useEffect(() => {
-    if (wanted && v?.key && v.size <= LOADABLE) load();
-  }, [wanted, v?.key]);
+    if (eager && v?.key && v.size <= MAX_LOAD_BYTES) load();
+  }, [eager, v?.key]);
   if (!v) return html`<pre>None</pre>`;
   if (v.type !== "blob") {
     return html`
       <${Data} data=${v.data} references=${v.references} />
       ${streamsIn(v.data)
-        .slice(0, LINKED)
+        .slice(0, MAX_STREAM_LINKS)
         .map((id) => html`<${StreamLink} key=${id} id=${id} />`)}
     `;
   }
   if (loaded) return loaded;
   return html`
     <p class="blob quiet">
-      ${bytes(v.size)} ${v.size <= LOADABLE && html`<button onClick=${load}>Show</button>`}${" "}
+      ${bytes(v.size)} ${v.size <= MAX_LOAD_BYTES && html`<button onClick=${load}>Show</button>`}${" "}
       <a href=${`blobs/${v.key}`} download=${`${v.key}.json`}>Download</a>
     </p>
   `;
 }
 
-/** Leads to a stream, which may be of another run. */
+/** Links to a stream, which may belong to another run. */
 export function StreamLink({ id, children }) {
   return html`
     <p>
@@ -56,7 +56,7 @@ export function StreamLink({ id, children }) {
   `;
 }
 
-/** The images among the assets that a value refers to. */
+/** Displays the images among the assets that a value references. */
 export function Images({ value }) {
   const images = (value?.references ?? [])
     .map((r) => r.asset?.entry)
@@ -75,7 +75,7 @@ export function Images({ value }) {
   );
 }
 
-/** An error: what it says, and where it was raised, the innermost line first. The lines of libraries are folded. */
+/** An error's message and stack, innermost frame first. Library frames are collapsed. */
 export function Failure({ error }) {
   const parts = [];
   for (const f of error.frames.toReversed()) {
@@ -103,7 +103,7 @@ export function Failure({ error }) {
   `;
 }
 
-// Files of installed packages, of Python's own library, and of extensions in C, whose paths are relative.
+// Matches installed packages, the standard library, and C extensions, whose paths are relative.
 const LIBRARY = /\/(site|dist)-packages\/|\/lib\/python3[.\d]*\/|^[^/]/;
 
 function Frame({ file, line, name, code }) {
@@ -116,7 +116,7 @@ function Frame({ file, line, name, code }) {
   `;
 }
 
-/** The last line of a traceback. An error that no exception has caused is its message alone. */
+/** Returns the last line of a traceback, or only the message if no exception caused the error. */
 export function errorText({ type, message }) {
   return type === "internal" && message
     ? message
@@ -127,7 +127,7 @@ export function shortFile(file) {
   return file.split("/").slice(-2).join("/");
 }
 
-/** Assets by id, with their files. */
+/** Lists assets, keyed by ID, with their files. */
 export function Assets({ assets }) {
   return Object.entries(assets).map(
     ([id, asset]) => html`<${Asset} key=${id} id=${id} asset=${asset} />`,
@@ -145,7 +145,7 @@ function Asset({ id, asset }) {
   const paths = Object.keys(files ?? {}).sort();
   return html`
     <div class="asset" data-asset=${id}>
-      <span title=${id}>${summary(asset)}</span>
+      <span title=${id}>${assetSummary(asset)}</span>
       ${
         asset.entry
           ? html` <${File} path=${asset.entry.path} entry=${asset.entry} />`
@@ -157,15 +157,15 @@ function Asset({ id, asset }) {
         html`
           <ul>
             ${paths
-              .slice(0, LISTED)
+              .slice(0, MAX_FILES)
               .map(
                 (path) => html`<li key=${path}><${File} path=${path} entry=${files[path]} /></li>`,
               )}
             ${
-              paths.length > LISTED &&
+              paths.length > MAX_FILES &&
               html`
                 <li class="quiet">
-                  and ${count(paths.length - LISTED, "file")} more:${" "}
+                  and ${count(paths.length - MAX_FILES, "file")} more:${" "}
                   <code>coflux assets download ${id}</code>
                 </li>
               `
